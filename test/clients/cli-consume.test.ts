@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process'
 import { it } from 'node:test'
 import { connect } from '../../src/clients/kafka/node/connect.ts'
 import { startBroker } from '../../src/index.ts'
+import { previousRelease } from '../released/releases.ts'
 import { Cli, Command } from '../support/cli.ts'
 import { isHistoryMissing, programOf } from '../support/released-program.ts'
 import { tempDir } from '../support/temp-dir.ts'
@@ -11,7 +12,6 @@ import { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
 const waitMsMax = 90_000
-const release080 = '715c0d3'
 
 async function stop(command: Command): Promise<string> {
   command.child.kill('SIGINT')
@@ -88,19 +88,19 @@ it('consume -g joins again up to three times for a last commit that came too lat
   assert.match(stderr, /^tidelog: commit the offsets of group g: .*\(GROUP_AUTHORIZATION_FAILED\)/)
 })
 
-for (const leader of ['0.8.0', 'this release']) {
-  it(`consume -g shares a group with that of 0.8.0, led by ${leader}`, {
-    skip: isHistoryMissing(release080),
+for (const leader of ['that release', 'this release']) {
+  it(`consume -g shares a group with that of the previous release, led by ${leader}`, {
+    skip: isHistoryMissing(previousRelease),
   }, async () => {
     await using dir = await tempDir()
     await using broker = await startBroker()
     await broker.createTopic('t', { partitions: 4 })
     const cli = new Cli(broker.bootstrap)
     const words = ['consume', 't', '-g', 'g', '--follow', '-f', '%p', '-b', broker.bootstrap]
-    const program = programOf(release080, dir.path)
+    const program = programOf(previousRelease, dir.path)
     const starts = [() => new Command(spawn(process.execPath, [program, ...words])), () => cli.start(words)]
     const members: Command[] = []
-    for (const start of leader === '0.8.0' ? starts : starts.toReversed()) {
+    for (const start of leader === 'that release' ? starts : starts.toReversed()) {
       members.push(start())
       await eventually(waitMsMax, 'a stable group', async () => {
         const { stdout } = await cli.run(['group', 'info', 'g', '-o', 'json'])

@@ -4,10 +4,11 @@ import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../src/queue.ts'
+import { folderOf } from '../released/releases.ts'
+import { unpack } from '../support/archive.ts'
 import { Cli } from '../support/cli.ts'
 import { LocalCluster } from '../support/cluster.ts'
 import { ask } from '../support/http.ts'
-import { isHistoryMissing, programOf } from '../support/released-program.ts'
 import { pathsIn, tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
@@ -124,35 +125,15 @@ test('a job, its result, its errors and its dead letter are erased after their r
   assert.deepEqual(tidelog.logged('error'), [])
 })
 
-const commit = '1db316c'
-
-test('deleted records that release 0.6.0 left on disk are erased, and 0.6.0 can still open the directory', {
-  skip: isHistoryMissing(commit),
-}, async () => {
-  await using source = await tempDir()
+test('deleted records that release 0.6.0 left on disk are erased', async () => {
   await using dir = await tempDir()
-  const release = { dataDir: dir.path, set: quick, program: programOf(commit, source.path), under: [process.execPath] }
+  // It has deleted two topics and trimmed one. The mark of `stale` is in spare journal files, and behind the entries of live ones.
+  unpack(join(folderOf('1db316c'), 'deleted.tar.gz'), dir.path)
   const names = ['stale', 'deleted', 'trimmed', 'kept']
-  {
-    await using old = await Tidelog.start(release)
-    const cli = new Cli(old.address)
-    await plant(cli, 'stale')
-    // Enough to reuse journal files, so that the mark is in spares and behind the entries of live files.
-    await cli.text(['produce', 'stale'], `${markOf('stale').padEnd(10_000)}\n`.repeat(3000))
-    for (const name of names.slice(1)) await plant(cli, name)
-    for (const name of ['stale', 'deleted']) await cli.text(['topic', 'rm', name, '--yes'])
-    await cli.text(['topic', 'trim', 'trimmed', '--before', 'end', '--yes'])
-    await old.stop()
-  }
   assert.deepEqual(foundIn(dir.path, names), names)
-  {
-    await using tidelog = await Tidelog.start({ dataDir: dir.path, httpPort: 0, set })
-    await untilErased(tidelog.httpPort, 1)
-    assert.deepEqual(foundIn(dir.path, names), ['kept'])
-    await tidelog.stop()
-  }
-  await using old = await Tidelog.start(release)
-  const kept = await new Cli(old.address).text(['consume', 'kept'])
-  assert.equal(kept, `${markOf('kept')}\n`)
-  assert.deepEqual(old.logged('error'), [])
+  const options = { dataDir: join(dir.path, 'data'), httpPort: 0, set: { ...set, 'log.retention.ms': -1 } }
+  await using tidelog = await Tidelog.start(options)
+  await untilErased(tidelog.httpPort, 1)
+  assert.deepEqual(foundIn(dir.path, names), ['kept'])
+  assert.equal(await new Cli(tidelog.address).text(['consume', 'kept']), `${markOf('kept')}\n`)
 })

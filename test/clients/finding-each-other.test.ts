@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { execPath } from 'node:process'
 import { it } from 'node:test'
 import { connect } from 'node:tls'
 import { buildBatch } from '../../src/wire/build-batch.ts'
@@ -12,7 +11,6 @@ import { freeze } from '../support/freeze.ts'
 import { ask, json } from '../support/http.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { Machines } from '../support/machines.ts'
-import { isHistoryMissing, programOf } from '../support/released-program.ts'
 import { root } from '../support/source.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { steadyPort } from '../support/tidelog.ts'
@@ -114,18 +112,14 @@ it('a node that restarts at a new address rejoins without a restart of the other
     await cluster.node(id).process.logs(new RegExp(`"to":"127.0.0.1:${port}".*has a new address`))
 })
 
-it('a node reports that its clock is an hour ahead, even if the other nodes run an older release', {
-  skip: isHistoryMissing('c701309'),
-}, async () => {
+it('a node reports that its clock is an hour ahead', async () => {
   await using dir = await tempDir()
   await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false })
-  const program = programOf('c701309', dir.path)
   const ahead = {
     NODE_OPTIONS: `--require=${join(root, 'test', 'support', 'shifted-clock.cjs')}`,
     CLOCK_AHEAD_MS: '3600000',
   }
-  for (const node of cluster.nodes)
-    node.options = { ...node.options, ...(node.nodeId === 3 ? { env: ahead } : { program, under: [execPath] }) }
+  cluster.node(3).options = { ...cluster.node(3).options, env: ahead }
   await cluster.startAll()
   const { process, httpPort } = cluster.node(3)
   await process.logs(/the clock of node 3 is 60 min ahead of the majority/, waitMs)

@@ -1,5 +1,5 @@
 /**
- * Shell commands whose results must stay those of release 0.8.0. Each line begins with the exit codes that 0.8.0 gives on the tested
+ * Shell commands whose results must stay those of the previous release. Each line begins with the exit codes that it gives on the tested
  * brokers, so that a script cannot pass by failing twice. `1>0` is a change that the changelog announces: where the release
  * exits with 1, today's command must exit with 0. A line that ends with `&` runs beside the following ones.
  * `command-runs.ts` provides the variables and the client files.
@@ -84,7 +84,7 @@ export const access = lines`
 0 tidelog user ls -o json | tr -d , | sort
 0 tidelog apply cluster.yaml --allow less-access -o json
 0 sed "/^topics/d; s/1048576/2048/" cluster.yaml | tidelog apply -
-0,1>0 echo 'users: [{ name: shop, passwordEnv: PASSWORD }]' | tidelog apply -
+0 echo 'users: [{ name: shop, passwordEnv: PASSWORD }]' | tidelog apply -
 0 tidelog produce shown -v 1
 0 tidelog acl add cn=ada,o=tide describe --topic shown --group shown
 0 tidelog acl ls | sort
@@ -111,8 +111,8 @@ export const access = lines`
 4,6 tidelog apply cluster.yaml --client-config scram-512
 4 tidelog bench producer --topic shown --records 10 --client-config scram-512
 0 tidelog acl rm --topic shown --yes -o json
-0,1>0 echo high-water | tidelog user password cn=ada,o=tide
-0,1>0 tidelog user rm cn=ada,o=tide --yes
+0 echo high-water | tidelog user password cn=ada,o=tide
+0 tidelog user rm cn=ada,o=tide --yes
 5 tidelog user rm nobody --yes
 `
 
@@ -122,8 +122,8 @@ export const logins = lines`
 4 tidelog topic ls --client-config wrong-token
 4 tidelog topic ls --client-config untrusted
 3 tidelog topic ls --client-config no-login
-3,4>3 tidelog topic ls --client-config no-tls
-3,1>3 tidelog topic ls --client-config plaintext
+3 tidelog topic ls --client-config no-tls
+3 tidelog topic ls --client-config plaintext
 3 tidelog topic ls --brokers $TARGET
 4 tidelog topic ls --brokers $TARGET --client-config no-tls
 4 tidelog link ls --client-config wrong-scram
@@ -164,7 +164,7 @@ export const outages = lines`
 3 tidelog apply cluster.yaml --brokers $NOBODY --wait 1s
 0 tidelog link ls --brokers $NOBODY,$BROKER
 5 tidelog cluster drain 7
-3>0 tidelog topic ls --brokers $SILENT,$BROKER
+0 tidelog topic ls --brokers $SILENT,$BROKER
 `
 
 export const basics = lines`
@@ -177,7 +177,7 @@ export const basics = lines`
 0 tidelog group ls -o json
 0 tidelog group seek readers --to-earliest --yes
 0 tidelog group info readers -o json
-0,1 tidelog user ls
-0,3 tidelog link ls
+0 tidelog user ls
+0 tidelog link ls
 0 tidelog topic rm tides --yes
 `

@@ -1,4 +1,4 @@
-/** The command line beside that of release 0.8.0, on Apache Kafka, where a mistake in our codec cannot cancel out. */
+/** The command line beside that of the previous release, on Apache Kafka, where a mistake in our codec cannot cancel out. */
 import { describe, it } from 'node:test'
 import { loadLanguage, reasonAgainst } from '../../conformance/harness/prepare.ts'
 import { compare, lacksRelease } from './command-comparison.ts'
@@ -11,7 +11,9 @@ for (const [release, start] of [
   ['3.6', kafkaOf({ release: '3.6' })],
   ['4.4', kafkaOf({})],
 ] as const) {
-  describe(`on Apache Kafka ${release}, the command line gives the output and exit codes of 0.8.0`, { skip }, () => {
+  describe(`on Apache Kafka ${release}, the command line gives the output and exit codes of the previous release`, {
+    skip,
+  }, () => {
     it('for topics, records and groups', () => compare([...topics, ...records], start))
     it('for logins, links and ACLs', () => compare([...logins, ...links, ...access], start, true))
   })

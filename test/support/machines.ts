@@ -120,7 +120,7 @@ export class Machines implements AsyncDisposable {
 
   /** Who leads a partition, as a node that is up knows it; throws while nobody does. */
   async leaderOf(topic: string, partition: number): Promise<Machine> {
-    const up = this.nodes.find(({ process }) => process.isRunning)
+    const up = this.nodes.find(node => node.isRunning)
     const partitions = up === undefined ? [] : await this.partitions(up.nodeId)
     const found = partitions.find(each => each.topic === topic && each.partition === partition)
     return this.node(found?.leader ?? -1)
@@ -207,6 +207,10 @@ export class Machine {
     return last
   }
 
+  get isRunning(): boolean {
+    return this.#lives.at(-1)?.isRunning === true
+  }
+
   /** Of all its lives. */
   get said(): string {
     return this.#lives.map(({ pid, stderr }, life) => `--- life ${life + 1}, process ${pid}\n${stderr}`).join('')
@@ -217,7 +221,7 @@ export class Machine {
     const headers = login === undefined ? {} : { authorization: `Basic ${btoa(login)}` }
     await mkdir(dirname(prefix), { recursive: true })
     await writeFile(`${prefix}.log`, this.said)
-    if (this.#lives.at(-1)?.isRunning !== true) return
+    if (!this.isRunning) return
     for (const path of ['/api/v1/cluster', ...Array.from(topics, topic => `/api/v1/topics/${topic}/segments`)]) {
       const text = await ask(this.httpPort, path, { headers }).then(({ text }) => text, String)
       await writeFile(`${prefix}${path.replaceAll('/', '-')}.json`, text)

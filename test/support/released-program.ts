@@ -1,7 +1,4 @@
-/**
- * The program of an earlier commit, out of the checkout's own history, with the packages of today. The releases up to 001570d serve HTTP
- * with fastify, which is a development dependency only for them.
- */
+/** The program of an earlier commit, out of the checkout's own history, with the packages of today. */
 import { spawnSync } from 'node:child_process'
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -15,12 +12,6 @@ export function isHistoryMissing(commit: string): string | false {
   const { TEST_HISTORY } = process.env
   if (why && TEST_HISTORY === 'required') throw new Error(`A test ${why}: run git fetch --unshallow.`)
   return why
-}
-
-/** Why the suite `upgrades` skips this commit: it is missing, or `UPGRADE_FROM` selects another. Otherwise false. */
-export function whyNoUpgradeFrom(commit: string): string | false {
-  const { UPGRADE_FROM = commit } = process.env
-  return UPGRADE_FROM === commit ? isHistoryMissing(commit) : `UPGRADE_FROM selects ${UPGRADE_FROM}`
 }
 
 /** The path of its program, below `folder`. */

@@ -1,5 +1,5 @@
 /**
- * Earlier releases meet what only happens under load: appends that tell followers that they may wait for a commit, large batches that
+ * The previous release meets what only happens under load: appends that tell followers that they may wait for a commit, large batches that
  * bypass the journal, and batches that are in flight when a leader moves between nodes of different releases.
  */
 import assert from 'node:assert/strict'
@@ -8,11 +8,12 @@ import { createInterface } from 'node:readline'
 import { describe, it } from 'node:test'
 import { Prng } from '../../src/base/prng.ts'
 import { LargeBatches, partitions, topic } from '../kills/large-batches.ts'
+import { previousRelease } from '../released/releases.ts'
 import { ask } from '../support/http.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { spawnKcat, withoutKcat } from '../support/kcat.ts'
 import { type Machine, Machines } from '../support/machines.ts'
-import { programOf, whyNoUpgradeFrom } from '../support/released-program.ts'
+import { isHistoryMissing, programOf } from '../support/released-program.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { program } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
@@ -83,65 +84,63 @@ async function underLoad(cluster: Machines, steps: readonly (() => Promise<void>
   }
 }
 
-export function describeUpgradeUnderLoad(commit: string): void {
-  describe(`release ${commit}`, { skip: whyNoUpgradeFrom(commit) }, () => {
-    const releaseIn = (folder: string) => ({ program: programOf(commit, folder), under: [process.execPath] })
+describe('the previous release', { skip: isHistoryMissing(previousRelease) }, () => {
+  const releaseIn = (folder: string) => ({ program: programOf(previousRelease, folder), under: [process.execPath] })
 
-    it('in a cluster with current nodes loses, duplicates and reorders no record of a pipelining producer during kills', {
-      skip: withoutKcat,
-    }, async t => {
-      await using source = await tempDir()
-      await using dir = await tempDir()
-      await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false })
-      // A long interval, so that the journal waits on a slow machine too.
-      const options = [releaseIn(source.path), ...Array(2).fill({ set: { 'tidelog.commit.interval.ms': 20 } })]
-      for (const [i, node] of cluster.nodes.entries()) node.options = { ...node.options, ...options[i] }
-      await cluster.startAll()
-      const kills = cluster.nodes.slice(0, 2).map(node => () => node.kill().then(() => node.start()))
-      t.diagnostic(await underLoad(cluster, kills))
-    })
-
-    it('is upgraded and downgraded node by node under a pipelining producer', { skip: withoutKcat }, async t => {
-      await using source = await tempDir()
-      await using dir = await tempDir()
-      await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false })
-      const release = releaseIn(source.path)
-      for (const node of cluster.nodes) node.options = { ...node.options, ...release }
-      await cluster.startAll()
-      const restarts = [{ program, under: [] }, release].flatMap(next =>
-        cluster.nodes.map(node => () => node.restart(next).then(() => cluster.whole(catchUpMsMax))),
-      )
-      t.diagnostic(await underLoad(cluster, restarts))
-    })
-
-    it('reads all large batches that current nodes acknowledged before they were killed', async t => {
-      await using source = await tempDir()
-      await using dir = await tempDir()
-      await using cluster = await Machines.start({ dir: dir.path, canBeCut: false })
-      await createTopic(cluster, topic, partitions.length)
-      const prng = new Prng(1)
-      const load = new LargeBatches((...place) => cluster.leaderOf(...place), prng.fork())
-      const running = load.send(prng)
-      try {
-        await eventually(waitMsMax, 'the first acknowledgements', () => load.count > 100)
-        const bytes = await Promise.all(cluster.nodes.map(journalBytesOf))
-        t.diagnostic(`${load.count} batches of about 0.5 MB; MB in the journals: ${bytes.map(one => one >> 20)}`)
-        const before = load.count
-        await eventually(waitMsMax, 'the middle of a burst', () => load.count > before, 1)
-        await Promise.all(cluster.nodes.map(node => node.kill()))
-      } finally {
-        load.stop()
-      }
-      await running
-      const release = releaseIn(source.path)
-      for (const node of cluster.nodes) node.options = { ...node.options, ...release }
-      await cluster.startAll()
-      await cluster.whole()
-      for (const partition of partitions) {
-        const check = () => load.findWrong(partition).catch(() => null)
-        assert.deepEqual(await eventually(waitMsMax, 'reading a partition', check, 50), [])
-      }
-      for (const { process } of cluster.nodes) assert.deepEqual(process.logged('error'), [])
-    })
+  it('in a cluster with current nodes loses, duplicates and reorders no record of a pipelining producer during kills', {
+    skip: withoutKcat,
+  }, async t => {
+    await using source = await tempDir()
+    await using dir = await tempDir()
+    await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false })
+    // A long interval, so that the journal waits on a slow machine too.
+    const options = [releaseIn(source.path), ...Array(2).fill({ set: { 'tidelog.commit.interval.ms': 20 } })]
+    for (const [i, node] of cluster.nodes.entries()) node.options = { ...node.options, ...options[i] }
+    await cluster.startAll()
+    const kills = cluster.nodes.slice(0, 2).map(node => () => node.kill().then(() => node.start()))
+    t.diagnostic(await underLoad(cluster, kills))
   })
-}
+
+  it('is upgraded and downgraded node by node under a pipelining producer', { skip: withoutKcat }, async t => {
+    await using source = await tempDir()
+    await using dir = await tempDir()
+    await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false })
+    const release = releaseIn(source.path)
+    for (const node of cluster.nodes) node.options = { ...node.options, ...release }
+    await cluster.startAll()
+    const restarts = [{ program, under: [] }, release].flatMap(next =>
+      cluster.nodes.map(node => () => node.restart(next).then(() => cluster.whole(catchUpMsMax))),
+    )
+    t.diagnostic(await underLoad(cluster, restarts))
+  })
+
+  it('reads all large batches that current nodes acknowledged before they were killed', async t => {
+    await using source = await tempDir()
+    await using dir = await tempDir()
+    await using cluster = await Machines.start({ dir: dir.path, canBeCut: false })
+    await createTopic(cluster, topic, partitions.length)
+    const prng = new Prng(1)
+    const load = new LargeBatches((...place) => cluster.leaderOf(...place), prng.fork())
+    const running = load.send(prng)
+    try {
+      await eventually(waitMsMax, 'the first acknowledgements', () => load.count > 100)
+      const bytes = await Promise.all(cluster.nodes.map(journalBytesOf))
+      t.diagnostic(`${load.count} batches of about 0.5 MB; MB in the journals: ${bytes.map(one => one >> 20)}`)
+      const before = load.count
+      await eventually(waitMsMax, 'the middle of a burst', () => load.count > before, 1)
+      await Promise.all(cluster.nodes.map(node => node.kill()))
+    } finally {
+      load.stop()
+    }
+    await running
+    const release = releaseIn(source.path)
+    for (const node of cluster.nodes) node.options = { ...node.options, ...release }
+    await cluster.startAll()
+    await cluster.whole()
+    for (const partition of partitions) {
+      const check = () => load.findWrong(partition).catch(() => null)
+      assert.deepEqual(await eventually(waitMsMax, 'reading a partition', check, 50), [])
+    }
+    for (const { process } of cluster.nodes) assert.deepEqual(process.logged('error'), [])
+  })
+})
