@@ -1,6 +1,6 @@
 /**
- * Nodes and command lines of different releases talk to each other, so an internal request keeps its key, its senders
- * and its bytes. A new request gets an entry in `internal-requests.json`; an entry never changes.
+ * Nodes and command lines talk to those of the previous release, so an internal request keeps its key, its senders and
+ * its bytes. A new request gets an entry in `internal-requests.json`, which may change or go once that release does not use it.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -181,6 +181,8 @@ describe('the manual', () => {
       'job.signal',
       'journal.bytes',
       'rule.met',
+      // It is gone, and has an upgrade step.
+      'tidelog.fetch.sendfile',
       'use.latest.version',
       'use.schema.id',
       'worker.done',
