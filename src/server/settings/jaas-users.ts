@@ -46,7 +46,9 @@ export function readJaasUsers(
   const listenersOf = new Map<string, Set<string>>()
   for (const line of lines.values()) {
     const isForAll = line.name === jaasConfig
-    const its = withSasl.filter(name => isForAll || line.name.startsWith(`listener.name.${name}.`))
+    const isFor = (listener: string) => isForAll || line.name.startsWith(`listener.name.${listener.toLowerCase()}.`)
+    if (!isForAll && !listeners.some(({ name }) => isFor(name))) continue
+    const its = withSasl.filter(isFor)
     // Without a SASL listener, the broker would be open to every client although users are configured.
     if (withSasl.length === 0 && !line.isKafkas)
       errors.push(`${line.place}: no listener uses SASL; add SASL_SSL://:PORT to listeners, or remove ${line.name}.`)

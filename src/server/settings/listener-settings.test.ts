@@ -81,4 +81,21 @@ describe('a listener', () => {
     const { warnings } = read({ ...three, 'listener.name.elsewhere.ssl.client.auth': 'none' })
     assert.match(warnings.join(), /the listener ELSEWHERE have no effect/)
   })
+
+  it("that is not opened, such as that of Kafka's controllers, stops nothing with its settings", () => {
+    const ofControllers = {
+      listeners: 'PLAINTEXT://localhost:1,CONTROLLER://:2',
+      'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT',
+      'sasl.mechanism.controller.protocol': 'PLAIN',
+      'listener.name.controller.sasl.enabled.mechanisms': 'PLAIN,GSSAPI',
+      'listener.name.controller.plain.sasl.jaas.config': 'PlainLoginModule required user_a="b";',
+      'listener.name.controller.gssapi.sasl.jaas.config': 'Krb5LoginModule required;',
+      'listener.name.controller.max.connections': '10',
+    }
+    const { found, warnings } = read(ofControllers, {}, [])
+    assert.deepEqual(found, [[null, null, 'none', null]])
+    assert.equal(warnings.filter(text => /the listener CONTROLLER have no effect/.test(text)).length, 1)
+    const misplaced = { 'listener.name.plaintext.plain.sasl.jaas.config': 'PlainLoginModule required user_a="b";' }
+    assert.throws(() => read({ ...ofControllers, ...misplaced }, {}, []), /no listener uses SASL/)
+  })
 })

@@ -4,7 +4,7 @@
  */
 import { parseBrokerConfigs } from '../../config/configs.ts'
 import type { SaslMechanism } from '../../security/authentication.ts'
-import type { GivenSetting } from './given-setting.ts'
+import type { Findings, GivenSetting } from './given-setting.ts'
 import { readTls, type TlsConfig, type TlsOption, type TlsSettings, tlsConfigs } from './tls-settings.ts'
 
 export interface OwnSettings {
@@ -40,13 +40,13 @@ const together: readonly (readonly (TlsOption | TlsConfig)[])[] = [
 ]
 
 export const isOfListener = (name: string): boolean => name.startsWith(prefix)
+const asVariable = (name: string) => name.toUpperCase().replaceAll(/[.-]/g, '_')
 
 /**
  * Converts a variable such as LISTENER_NAME_OUTSIDE_SSL_CLIENT_AUTH to its setting's name. Returns undefined for any
  * other variable.
  */
 export function listenerSettingIn(variable: string): string | undefined {
-  const asVariable = (name: string) => name.toUpperCase().replaceAll(/[.-]/g, '_')
   const begin = asVariable(prefix)
   const suffix = suffixes.find(each => asVariable(variable).endsWith(`_${asVariable(each)}`))
   if (suffix === undefined || !variable.startsWith(begin)) return undefined
@@ -55,21 +55,30 @@ export function listenerSettingIn(variable: string): string | undefined {
 }
 
 /**
- * Returns the names of the listeners that have settings of their own. Adds an error for each setting that cannot be set
- * per listener.
+ * Adds an error for each setting that cannot be set per listener. Settings for a listener that is not among `opened`,
+ * such as that of Kafka's controllers, only cause a warning.
  */
-export function listenersNamedIn(settings: readonly GivenSetting[], errors: string[]): ReadonlySet<string> {
-  const names = settings.flatMap(({ name, place }) => {
-    if (!isOfListener(name)) return []
-    const suffix = suffixes.find(each => name.endsWith(`.${each}`))
-    const listener = name.slice(prefix.length, -(suffix?.length ?? 0) - 1)
-    if (suffix !== undefined && listener !== '' && !listener.includes('.')) return [listener.toUpperCase()]
-    errors.push(
-      `${place}: ${name} is not known: single listeners have ssl.*, ${mechanismsConfig} and MECHANISM.sasl.jaas.config of their own, and no more.`,
-    )
-    return []
-  })
-  return new Set(names)
+export function checkListenerSettings(
+  settings: readonly GivenSetting[],
+  opened: readonly string[],
+  { errors, warnings }: Findings,
+): void {
+  const closed = new Set<string>()
+  for (const { name, place } of settings.filter(({ name }) => isOfListener(name))) {
+    const rest = name.slice(prefix.length)
+    const [, listener = '', config = ''] = /^([^.]+)\.(.+)$/.exec(rest) ?? []
+    // A variable's name does not show where the listener's name ends.
+    const isOpened = opened.some(each => asVariable(rest).startsWith(asVariable(`${each}.`)))
+    const isNamed = listener !== '' && !suffixes.includes(rest)
+    if (suffixes.includes(config) ? !opened.includes(listener.toUpperCase()) : isNamed && !isOpened)
+      closed.add(listener.toUpperCase())
+    else if (!suffixes.includes(config))
+      errors.push(
+        `${place}: ${name} is not known: single listeners have ssl.*, ${mechanismsConfig} and MECHANISM.sasl.jaas.config of their own, and no more.`,
+      )
+  }
+  for (const name of closed)
+    warnings.push(`settings for the listener ${name} have no effect: 'listeners' does not open it`)
 }
 
 /**

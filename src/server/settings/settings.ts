@@ -25,7 +25,7 @@ import { jaasConfig, needsNoAcls, readJaasUsers } from './jaas-users.ts'
 import { fromKafka } from './kafka-file.ts'
 import { type ListenerConfig, listenerConfigs, readKafkaListeners } from './kafka-listeners.ts'
 import { derivedListeners, withoutUnknownVariables } from './kafka-variables.ts'
-import { isOfListener, listenersNamedIn, ownSettingsOf } from './listener-settings.ts'
+import { checkListenerSettings, isOfListener, ownSettingsOf } from './listener-settings.ts'
 import { withinMemory } from './memory-limit.ts'
 import { logLevels, type OptionDefinition, optionTable } from './option-table.ts'
 import { shardsMax } from './shards.ts'
@@ -180,10 +180,7 @@ function interpret(
     insecureListen: insecureListen ?? false,
     ownOf: listener => ownSettingsOf(listener, findAny, tls, errors),
   })
-  for (const name of listenersNamedIn(places.flat(), errors)) {
-    if (kafka.listeners?.some(listener => listener.name === name) !== true)
-      findings.warnings.push(`settings for the listener ${name} have no effect: 'listeners' does not open it`)
-  }
+  checkListenerSettings(places.flat(), kafka.listeners?.map(({ name }) => name) ?? [], findings)
   errors.push(...kafka.errors)
   findings.warnings.push(...kafka.warnings)
   const port = kafka.listeners?.[0]?.port ?? portOption
