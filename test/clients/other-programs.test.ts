@@ -47,14 +47,13 @@ it('the users of a JAAS file apply only to a cluster that had the file configure
     return (await new Cli(broker.address).run(['topic', 'create', topic, '--client-config', client])).code
   }
   const [fresh, earlier] = [join(dir.path, 'fresh'), join(dir.path, 'earlier')]
-  for (const options of [
-    { dataDir: earlier, env: image },
-    { dataDir: fresh, env },
-  ]) {
-    await using broker = await Tidelog.start(options)
-    if (options.env === env) await broker.logs(/no users are read from the JAAS file .*: it cannot be read/)
+  for (const options of [image, env]) {
+    await using broker = await Tidelog.start({ dataDir: earlier, env: options })
+    if (options === env) await broker.logs(/no users are read from the JAAS file .*: it cannot be read/)
     await broker.stop()
   }
+  // A new cluster would have no users, and so open HTTP and text listeners.
+  await assert.rejects(Tidelog.start({ dataDir: fresh, env }), /JAAS file .* cannot be read.*TIDELOG_FIRST_USER/s)
   for (const password of ['first', 'second']) {
     await writeFile(jaas, `KafkaServer {\n  ${plain}\n  user_admin="root"\n  user_ada="${password}";\n};\n`)
     await using broker = await Tidelog.start({ dataDir: fresh, env })

@@ -16,6 +16,7 @@ import { credentialOf, keysOf, saltPassword, scramMechanisms } from '../../secur
 import { type Tokens, UserAuthenticator } from '../../security/users.ts'
 import type { AuthenticationLog } from '../logging/authentication-log.ts'
 import type { Logger } from '../logging/log.ts'
+import { isSaslProtocol } from '../settings/kafka-listeners.ts'
 import type { Settings } from '../settings/types.ts'
 import { unusableListeners } from './unusable-listeners.ts'
 
@@ -140,10 +141,22 @@ export async function makeUsers(
   log: Logger,
   isNewCluster = false,
 ): Promise<void> {
+  if (isNewCluster) mustHaveLogin(settings)
   await makeFirstUser(store, settings, log)
   if (!(await putFileUsers(store, settings, log, isNewCluster))) await putJaasUsers(store, settings, log, false)
   for (const warning of unusableListeners(settings, store.state.users.size > 0))
     log.warn({ component: 'security' }, warning)
+}
+
+/** Throws `CONFIG` if a new cluster has no users only because its JAAS file is unusable. HTTP and text would be open. */
+function mustHaveLogin(settings: Settings): void {
+  const { jaasFile, listeners } = settings
+  if (jaasFile?.problem === undefined || hasOtherLogin(settings)) return
+  if (!listeners?.some(({ protocol }) => isSaslProtocol(protocol))) return
+  throw new TidelogError(
+    'CONFIG',
+    `the JAAS file ${jaasFile.path} is unusable, and the new cluster has no other login: ${jaasFile.problem}. Correct the file, or add TIDELOG_FIRST_USER=NAME:PASSWORD.`,
+  )
 }
 
 /** Returns whether the users of the JAAS file count. Warns if it has users that do not. */

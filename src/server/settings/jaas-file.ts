@@ -1,7 +1,7 @@
 /**
  * The JAAS file that KAFKA_OPTS names in the container image, as Kafka's compose files do. Earlier releases ignored it,
  * and a first user changes who may do what. So its users count only in a cluster that began with them
- * (`auth/users.ts`), and nothing in the file prevents a start.
+ * (`auth/users.ts`), and nothing in the file prevents the start of any other.
  */
 import { randomBytes } from 'node:crypto'
 import { decodeText, unreadable } from '../../base/text-file.ts'
@@ -13,6 +13,8 @@ export interface JaasFile {
   readonly path: string
   /** The users of the file, and those of `sasl.jaas.config`. Empty if the file is unusable. */
   readonly users: readonly FirstUser[]
+  /** Why the file is unusable. */
+  readonly problem?: string
   /** To be logged if the users count. */
   readonly warnings: readonly string[]
 }
@@ -36,7 +38,7 @@ export function readJaasFile(
     warnings.push(
       `no users are read from the JAAS file ${path}: ${why}; a new cluster takes them only while it has no topics`,
     )
-    return { path, users: [], warnings: [] }
+    return { path, users: [], problem: why, warnings: [] }
   }
   let text: string
   try {
