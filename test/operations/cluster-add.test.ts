@@ -1,11 +1,12 @@
 /** `tidelog cluster add` beside a running `cluster start`. */
 import assert from 'node:assert/strict'
-import { readdirSync, rmSync } from 'node:fs'
+import { readdirSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { it } from 'node:test'
 import { Cli } from '../support/cli.ts'
 import { LocalCluster } from '../support/cluster.ts'
-import { steadyPorts } from '../support/tidelog.ts'
+import { tempDir } from '../support/temp-dir.ts'
+import { steadyPorts, Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
 
 interface Info {
@@ -56,6 +57,8 @@ it('`tidelog cluster start` runs added nodes and no removed ones, also when it i
   const miscounted = await cli.run(['cluster', 'start', '-D', cluster.dataDir, '-n', '5', '--base-port', '0'])
   assert.match(miscounted.stderr, /has a cluster of nodes 2, 3, 4; start it with -n 2/)
 
+  // As in a cluster that release 0.9.0 has started.
+  rmSync(join(cluster.dataDir, 'cluster-secret'))
   // On other ports, as with every start with --base-port 0.
   await using later = await cluster.again(words, 0)
   assert.deepEqual([...later.nodes.keys()], [2, 3, 4])
@@ -63,4 +66,17 @@ it('`tidelog cluster start` runs added nodes and no removed ones, also when it i
   await again.text(['cluster', 'health', '--wait', '1m'])
   assert.deepEqual(await members(again), ['2 b broker,storage', '3 a broker,storage', '4 c broker'])
   assert.match(await again.text(['consume', 'tides', '--from-beginning', '-n', '1']), /high/)
+})
+
+it('a node joins the cluster of `tidelog cluster start` only with the secret in its private file', async () => {
+  await using cluster = await LocalCluster.start(['-n', '1'])
+  await using dir = await tempDir()
+  const joining = ['--join', `localhost:${cluster.node(1).kafka + 300}`, '--peer-port', String(await steadyPorts([0]))]
+  await assert.rejects(async () => {
+    await using _ = await Tidelog.start({ dataDir: dir.path, flags: joining })
+  }, /secret/)
+  const secret = join(cluster.dataDir, 'cluster-secret')
+  assert.equal(statSync(secret).mode & 0o777, 0o600)
+  await using joined = await Tidelog.start({ dataDir: dir.path, flags: [...joining, '--cluster-secret-file', secret] })
+  await joined.logs(/joined as node 2/)
 })

@@ -90,8 +90,7 @@ export function startArgs(node: LocalNode, founders: readonly LocalNode[], more:
 /** The command-line arguments for a node that was added to the cluster later. */
 export function joinArgs(node: LocalNode, all: readonly LocalNode[], more: readonly string[]): string[] {
   const others = all.filter(({ nodeId }) => nodeId !== node.nodeId)
-  // If all other nodes were removed, the node names itself in `--join`. Only that flag opens an inter-node port without
-  // requiring a secret.
+  // If all other nodes were removed, the node names itself in `--join`.
   const join = (others.length > 0 ? others : [node]).map(({ peer }) => `localhost:${peer}`).join(',')
   return [...wordsOf(node, { join, 'peer-port': node.peer }), ...more]
 }

@@ -21,6 +21,7 @@ import { LocalClusterMembers } from './members.ts'
 import { checkPorts } from './ports.ts'
 import { type AddProcess, ownProgram, type ProcessesOptions, runProcesses } from './processes.ts'
 import { deleteRoster, foundingRoster, highestIdOf, loadRoster, membersOf, type Roster } from './roster.ts'
+import { secretFlags } from './secret.ts'
 
 export interface ClusterStartFlags extends Omit<LayoutOptions, 'textPort' | 'httpPort' | 'peerPort'> {
   readonly textPort?: number | 'off'
@@ -59,6 +60,7 @@ export async function startCluster(flags: ClusterStartFlags, program = ownProgra
   const layout = await findRoom({ ...flags, ...ports }, roster)
   await takeFolders(dataDir, roster, changed === null, flags.stateless === true)
   const more = [
+    ...(await secretFlags(dataDir)),
     ...(flags.set ?? []).flatMap(([name, value]) => ['--set', `${name}=${value}`]),
     ...(flags.store === undefined ? [] : ['--store', flags.store]),
     ...(flags.journalStore === undefined ? [] : ['--journal-store', flags.journalStore]),
