@@ -165,6 +165,11 @@ describe('the files in deploy/', () => {
     assert.deepEqual([chart.version, chart.appVersion], [version(), version()])
   })
 
+  it("close the systemd service's folders to other accounts", () => {
+    for (const unit of ['tidelog.service', 'tidelog-link.service'].map(name => read('systemd', name)))
+      for (const [, name] of unit.matchAll(/^(\w+Directory)=/gm)) assert.ok(unit.includes(`\n${name}Mode=0750\n`), name)
+  })
+
   it('keep systemd from restarting a broker after a usage, storage or config error', () => {
     const [, codes = ''] = /^RestartPreventExitStatus=(.*)$/m.exec(read('systemd', 'tidelog.service')) ?? []
     assert.deepEqual(codes.split(' ').map(Number), [exitCodes.usage, exitCodes.storage, exitCodes.config])

@@ -15,6 +15,7 @@ import { openStore } from '../platform/store/open.ts'
 import { NativeAddOns } from './add-ons.ts'
 import { labelDisk } from './data-dir/disks.ts'
 import { checkJournalStore, checkJournalStoreName } from './data-dir/journal-store.ts'
+import { openFoldersWarning } from './data-dir/open-folders.ts'
 import { settleNodeId } from './data-dir/own-identity.ts'
 import { settleStore } from './data-dir/restore.ts'
 import { takeDataDir } from './data-dir/take-data-dir.ts'
@@ -72,6 +73,12 @@ export async function openObjectStore({ settings, host, log, opened }: Startup):
     log.warn({ component: 'store' }, `the store ${url} is inside the data directory, and would be lost with it`)
   }
   return store
+}
+
+/** Call once the data directory and the object store are open. */
+export async function warnOfOpenFolders({ settings, host, log }: Startup): Promise<void> {
+  const warning = host.disk === null ? await openFoldersWarning(settings) : null
+  if (warning !== null) log.warn({ component: 'security' }, warning)
 }
 
 /** Checks the node id against the data directory. A directory that is to be restored is checked after the restore. */

@@ -27,7 +27,14 @@ import type { Logger } from './logging/log.ts'
 import { refuseBesideOldNodes } from './old-nodes.ts'
 import { type OpenedBackend, openBackend, openCluster } from './open-engine.ts'
 import { type ListenerEndpoints, type Listeners, openHttp, openListeners } from './open-listeners.ts'
-import { checkNodeId, lockDataDir, openDisk, openObjectStore, restoreFromStore } from './open-storage.ts'
+import {
+  checkNodeId,
+  lockDataDir,
+  openDisk,
+  openObjectStore,
+  restoreFromStore,
+  warnOfOpenFolders,
+} from './open-storage.ts'
 import { openTls, peerTransport } from './open-tls.ts'
 import { awaitOwnName } from './own-name.ts'
 import { type ClusterSettings, registeredAddresses } from './settings/cluster-settings.ts'
@@ -98,6 +105,7 @@ export class Server implements AsyncDisposable {
     const tls = await openTls(startup)
     await mustHaveTokenKeys(settings)
     const store = await openObjectStore(startup)
+    await warnOfOpenFolders(startup)
     await checkNodeId(startup)
     const { http, metrics } = await openHttp(startup, tls)
 

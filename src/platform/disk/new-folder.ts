@@ -3,7 +3,7 @@ import * as fs from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { syncFolder } from './folder-sync.ts'
 
-/** Creates the folder and its parents if they are missing. */
+/** Creates the folder and its parents if they are missing. The parents may hold other things, so only the folder gets `mode`. */
 export async function makeSyncedFolder(folder: string, mode = 0o777): Promise<void> {
   const path = resolve(folder)
   const firstMade = await makeFolder(path, mode)
@@ -25,7 +25,7 @@ async function makeFolder(path: string, mode: number): Promise<string | null> {
     if (isThere) return null
     throw error
   }
-  const outermost = await makeFolder(dirname(path), mode)
+  const outermost = await makeFolder(dirname(path), 0o777)
   const again = await tryMkdir(path, mode)
   // Another process may have created it meanwhile.
   if (again !== null && again.code !== 'EEXIST') throw again

@@ -7,6 +7,8 @@
  * The folder may be unavailable for a time, as when a volume is unmounted. It is never recreated then, because it would
  * look like a store that has lost all its objects. An empty mount point is not mistaken for an empty store either,
  * because it has no `.unfinished`.
+ *
+ * Other accounts can read only `tables/`, for their query engines. So the root is open, and its other entries are closed.
  */
 import { randomUUID } from 'node:crypto'
 import { type FileHandle, mkdir, readdir, rmdir, stat } from 'node:fs/promises'
@@ -16,6 +18,7 @@ import { invariant } from '../../base/invariant.ts'
 import { crc32cOfRope, emptyRope, type Rope, ropeOf } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { ListStart, ObjectEntry, ObjectRange, ObjectStore, StoreErrorCode } from '../../io/object-store.ts'
+import { closedMode } from '../disk/closed-folders.ts'
 import { isDesktopFile } from '../disk/desktop-files.ts'
 import { syncFolder } from '../disk/folder-sync.ts'
 import { link, open, rename, unlink } from '../disk/held-files.ts'
@@ -23,6 +26,7 @@ import { makeSyncedFolder } from '../disk/new-folder.ts'
 import { checkKey, listedMax, removedMax } from './keys.ts'
 import { type TimeLimits, withinTime } from './time-limit.ts'
 
+export const tablesFolder = 'tables'
 const unfinished = '.unfinished'
 /** Temporary files of this age are deleted when the store is opened. A broker deletes them sooner. */
 const leftoverMsMin = 24 * 3_600_000
@@ -51,7 +55,7 @@ export class FolderStore implements ObjectStore {
   }
 
   found(): Promise<void> {
-    return this.#try(0, 'making it', () => makeSyncedFolder(join(this.#root, unfinished)))
+    return this.#try(0, 'making it', () => makeSyncedFolder(join(this.#root, unfinished), closedMode))
   }
 
   put(key: string, body: Rope, crc32c: number, onlyNew: boolean): Promise<'stored' | 'exists'> {
@@ -63,7 +67,7 @@ export class FolderStore implements ObjectStore {
       const path = join(this.#root, key)
       const draft = join(this.#root, unfinished, randomUUID())
       try {
-        await writeWhole(draft, body)
+        await writeWhole(draft, body, key.includes('/') ? 0o644 : 0o640)
         return await this.#publish(draft, path, onlyNew)
       } finally {
         // Remove the temporary file. This fails harmlessly if the file was renamed to its key.
@@ -100,9 +104,10 @@ export class FolderStore implements ObjectStore {
     let at = this.#root
     for (const name of relative(this.#root, folder).split(sep)) {
       if (name === '') continue
+      const mode = at === this.#root && name !== tablesFolder ? closedMode : 0o777
       at = join(at, name)
       try {
-        await mkdir(at)
+        await mkdir(at, mode)
       } catch (error) {
         if (systemCode(error) !== 'EEXIST') throw error
       }
@@ -334,8 +339,8 @@ function mayHold(key: string, { folder, after }: Listing): boolean {
 /** Sorts keys as S3 does. tidelog's keys are ASCII, so string order equals byte order. */
 const compareKeys = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0)
 
-async function writeWhole(path: string, body: Rope): Promise<void> {
-  await using file = await open(path, 'wx', 0o644)
+async function writeWhole(path: string, body: Rope, mode: number): Promise<void> {
+  await using file = await open(path, 'wx', mode)
   for (let at = 0; at < body.chunks.length; at += chunksPerWriteMax) {
     await writeChunks(file, body.chunks.slice(at, at + chunksPerWriteMax))
   }

@@ -23,7 +23,7 @@ const simulated =
   /^(?:(?:State|Cache)Directory|Environment(?:File)?|ExecStart|TimeoutStopSec|Restart(?:Sec|PreventExitStatus)?|StartLimit(?:IntervalSec|Burst)|PrivateTmp)$/
 /** Order of units, and restrictions. A sandbox has the read-only root and the missing privileges, but no filter of system calls. */
 const notSimulated =
-  /^(?:Description|After|Wants|RequiresMountsFor|WantedBy|User|LimitNOFILE|NoNewPrivileges|Protect\w+|PrivateDevices|Restrict\w+|LockPersonality)$/
+  /^(?:Description|After|Wants|RequiresMountsFor|WantedBy|User|\w+DirectoryMode|LimitNOFILE|NoNewPrivileges|Protect\w+|PrivateDevices|Restrict\w+|LockPersonality)$/
 
 export class SystemdService {
   readonly host: Host
