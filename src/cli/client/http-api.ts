@@ -5,12 +5,15 @@
 import type { ConnectionOptions } from 'node:tls'
 import { exitCodes } from '../../base/errors.ts'
 import { type Address, addressText, isLoopback, parseAddress } from '../../platform/sockets/address.ts'
+import { sendRequest } from '../../platform/store/http-request.ts'
 import { CliError, everyError } from '../terminal/failure.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
 import { parseBrokers } from './brokers.ts'
 import { clientSecurity, httpAuthorization } from './client-config.ts'
 
 const answerMsMax = 10_000
+/** About the longest string that V8 can hold. */
+const responseBytesMax = 500 << 20
 
 export interface HttpResponse {
   readonly status: number
@@ -43,25 +46,16 @@ export async function askText(
   }
 }
 
-function send(
-  { host, port }: Address,
+async function send(
+  address: Address,
   path: string,
   headers: Readonly<{ authorization?: string }>,
   tls: ConnectionOptions | undefined,
 ): Promise<{ readonly status: number; readonly text: string }> {
-  const { request } = tls === undefined ? process.getBuiltinModule('node:http') : process.getBuiltinModule('node:https')
-  return new Promise((resolve, reject) => {
-    const signal = AbortSignal.timeout(answerMsMax)
-    const asked = request({ ...tls, host, port, path, signal, agent: false, headers }, answer => {
-      let text = ''
-      answer.setEncoding('utf8').on('data', (part: string) => {
-        text += part
-      })
-      answer.on('end', () => resolve({ status: answer.statusCode ?? 0, text }))
-      answer.on('error', reject)
-    })
-    asked.on('error', reject).end()
-  })
+  const url = new URL(`${tls === undefined ? 'http' : 'https'}://${addressText(address)}${path}`)
+  const signal = AbortSignal.timeout(answerMsMax)
+  const { status, body } = await sendRequest(url, { proxy: null, headers, tls, signal, responseBytesMax })
+  return { status, text: body.toString() }
 }
 
 /** Requests a resource of `/api/v1`. Throws unless the response is a JSON object with status 200. */

@@ -1,11 +1,17 @@
 /** Requests to the registry that `schema import` copies. */
+import type { Agent } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { exitCodes } from '../../base/errors.ts'
+import { sendRequest, tunnelMsMax, type WholeResponse } from '../../platform/store/http-request.ts'
+import { agentFor, proxyFor } from '../../platform/store/proxy.ts'
 import { isObject, parsed } from '../client/http-api.ts'
 import { CliError, everyError } from '../terminal/failure.ts'
 
 const attemptsMax = 6
 const responseMsMax = 20_000
+const responseBytesMax = 256 << 20
+const redirectStatuses = [301, 302, 303, 307, 308]
+const redirectsMax = 20
 /** A page shorter than this is assumed to be the last, which saves two requests for most subjects. */
 const pageLengthMin = 10
 
@@ -17,6 +23,9 @@ export class SourceRegistry {
     // Confluent's clients ask for newer fields, such as the GUID, in this way.
     'confluent-accept-unknown-properties': 'true',
   }
+
+  /** Keeps the connection to the registry, which gets several requests for each schema. */
+  #agent: Agent | undefined
 
   /** `credentials` is USER:PASSWORD or a bearer token. */
   constructor(from: string, credentials?: string) {
@@ -72,13 +81,27 @@ export class SourceRegistry {
   /** Without a response, the status is 0 and the text says why. */
   async #send(path: string, headers: object): Promise<{ readonly status: number; readonly text: string }> {
     try {
-      const response = await fetch(this.url + path, {
-        headers: { ...this.#headers, ...headers },
-        signal: AbortSignal.timeout(responseMsMax),
-      })
-      return { status: response.status, text: await response.text() }
+      const { status, body } = await this.#follow(new URL(this.url + path), { ...this.#headers, ...headers })
+      return { status, text: new TextDecoder().decode(body) }
     } catch (error) {
       return { status: 0, text: everyError(error).at(-1)?.message ?? String(error) }
+    }
+  }
+
+  /** Follows redirects. As in a browser, the credentials go to no other origin. */
+  async #follow(first: URL, all: Readonly<Record<string, string>>): Promise<WholeResponse> {
+    const { authorization: _, ...withoutCredentials } = all
+    const signal = AbortSignal.timeout(responseMsMax)
+    let url = first
+    for (let redirects = 0; ; redirects++) {
+      const proxy = proxyFor(url, process.env)
+      const isOwn = url.origin === first.origin
+      if (isOwn) this.#agent ??= agentFor(url, proxy, { keepAlive: true, timeout: tunnelMsMax })
+      const own = isOwn ? { headers: all, agent: this.#agent } : { headers: withoutCredentials }
+      const response = await sendRequest(url, { ...own, proxy, signal, responseBytesMax })
+      const { location } = response.headers
+      if (!redirectStatuses.includes(response.status) || !location || redirects === redirectsMax) return response
+      url = new URL(location, url)
     }
   }
 

@@ -2,13 +2,12 @@
  * A client for an HTTP service that exchanges a token for credentials, such as STS or a container's credentials
  * agent. It follows no redirects.
  */
-import * as http from 'node:http'
-import * as https from 'node:https'
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
 import { type Environment, fieldsOf } from './credentials.ts'
 import { printable } from './failures.ts'
-import { agentFor, proxyFailure, proxyFor } from './proxy.ts'
+import { sendRequest } from './http-request.ts'
+import { proxyFor } from './proxy.ts'
 
 const requestMsMax = 10_000
 const responseBytesMax = 64 * 1024
@@ -36,26 +35,21 @@ export class CredentialsEndpoint {
 
   /** Sends a POST if there is a body, and a GET otherwise. Rejects with `STORE_BUSY` if no response arrives. */
   async request(headers: Readonly<Record<string, string>>, body?: string | Uint8Array): Promise<CredentialsResponse> {
-    const [url, proxy] = [this.#url, this.#proxy]
-    const agent = agentFor(url, proxy, { timeout: requestMsMax })
-    const method = body === undefined ? 'GET' : 'POST'
-    const request = (url.protocol === 'https:' ? https : http).request(url, { method, headers, agent })
-    const { promise, resolve, reject } = Promise.withResolvers<CredentialsResponse>()
+    const url = this.#url
+    const late = new AbortController()
     const timer = this.#clock.setTimer(requestMsMax, () =>
-      reject(new Error(`no response within ${requestMsMax / 1000} s`)),
+      late.abort(new Error(`no response within ${requestMsMax / 1000} s`)),
     )
-    request.on('error', error => reject(proxy === null ? error : proxyFailure(error, proxy)))
-    request.on('response', response => read(response).then(resolve, reject))
-    request.end(body)
+    const method = body === undefined ? 'GET' : 'POST'
+    const request = { proxy: this.#proxy, method, headers, body, signal: late.signal, responseBytesMax }
     try {
-      return await promise
+      const response = await sendRequest(url, request)
+      return { status: response.status, text: response.body.toString() }
     } catch (error) {
       const { message, code } = error as NodeJS.ErrnoException
       throw new TidelogError('STORE_BUSY', `${url.origin} cannot be reached: ${message || code}`)
     } finally {
       timer.cancel()
-      request.destroy()
-      agent.destroy()
     }
   }
 
@@ -76,15 +70,4 @@ export function reasonInJson(text: string): string {
   const error = typeof fields['error'] === 'object' ? { ...fields['error'] } : fields
   const names = ['error', 'error_description', 'message']
   return names.flatMap(name => (error as typeof fields)[name] ?? []).join(': ') || text.trim()
-}
-
-async function read(response: http.IncomingMessage): Promise<CredentialsResponse> {
-  const chunks: Buffer[] = []
-  let length = 0
-  for await (const chunk of response) {
-    length += chunk.length
-    if (length > responseBytesMax) throw new Error('its response is too long')
-    chunks.push(chunk)
-  }
-  return { status: response.statusCode ?? 0, text: Buffer.concat(chunks).toString() }
 }

@@ -1,12 +1,11 @@
 /**
- * Applies `HTTPS_PROXY` and `NO_PROXY` to requests to the object store, its credential services and the identity
- * provider. Node's agent opens the tunnel. This file decides whether to use the proxy, because Node does not handle
- * subdomains or CIDR ranges in `NO_PROXY` as other programs do.
+ * Applies `HTTPS_PROXY` and `NO_PROXY` to all requests except those to a tidelog broker. Node's agent opens the tunnel.
+ * This file decides whether to use the proxy, because Node does not handle subdomains or CIDR ranges in `NO_PROXY` as
+ * other programs do.
  *
  * Plain HTTP is never proxied: a store without TLS is on the local network, and so is a container's credentials agent.
  */
-import * as http from 'node:http'
-import * as https from 'node:https'
+import type { Agent, AgentOptions } from 'node:http'
 import { BlockList, isIP } from 'node:net'
 import { TidelogError } from '../../base/errors.ts'
 import { type Environment, readVariable } from './credentials.ts'
@@ -36,8 +35,9 @@ export function proxyFor(target: URL, environment: Environment, nodeVersion = pr
   return proxy
 }
 
-export function agentFor(target: URL, proxy: URL | null, options: http.AgentOptions = {}): http.Agent {
-  if (target.protocol !== 'https:') return new http.Agent(options)
+export function agentFor(target: URL, proxy: URL | null, options: AgentOptions = {}): Agent {
+  if (target.protocol !== 'https:') return new (process.getBuiltinModule('node:http').Agent)(options)
+  const https = process.getBuiltinModule('node:https')
   return new https.Agent(proxy === null ? options : { ...options, proxyEnv: { HTTPS_PROXY: proxy.href } })
 }
 

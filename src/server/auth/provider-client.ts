@@ -5,18 +5,22 @@
  * The two connections race, and the proxy has a head start. A slow proxy thus still works where nothing else does. Only
  * the first connection to be ready gets the request, because a login's code can be redeemed only once.
  */
-import type { ClientRequest, IncomingMessage } from 'node:http'
-import * as https from 'node:https'
+import type { ClientRequest } from 'node:http'
 import type { Clock } from '../../io/clock.ts'
 import type { Environment } from '../../platform/store/credentials.ts'
 import { untrustedCode } from '../../platform/store/failures.ts'
-import { agentFor, proxyFailure, proxyFor } from '../../platform/store/proxy.ts'
+import {
+  finishRequest,
+  type HttpRequest,
+  openRequest,
+  sendRequest,
+  type WholeResponse,
+} from '../../platform/store/http-request.ts'
+import { proxyFailure, proxyFor } from '../../platform/store/proxy.ts'
 import type { Logger } from '../logging/log.ts'
 
 /** The libraries allow five seconds for a request, which leaves four for a direct connection. */
 export const headStartMs = 1_000
-/** Closes a connection to a proxy that stays silent. Node does not close it when its request is destroyed. */
-const silenceMsMax = 5_000
 const responseBytesMax = 4 << 20
 
 /** What the OpenID and JOSE libraries pass to `fetch`. */
@@ -40,14 +44,23 @@ export class ProviderClient {
   }
 
   /** Follows no redirect, and rejects like the global `fetch`. A body must be a form. */
-  readonly fetch = async (target: string, request: ProviderRequest): Promise<Response> => {
+  readonly fetch = async (target: string, { method, headers, body, signal }: ProviderRequest): Promise<Response> => {
     const url = new URL(target)
     const proxy = this.#proxyFor(url)
-    if (proxy === null) return fetch(url, { ...request, redirect: 'manual' } as RequestInit)
+    const form = body == null ? undefined : String(body)
+    const request = {
+      proxy,
+      method,
+      headers: Object.fromEntries(new Headers(headers)),
+      body: form,
+      signal,
+      responseBytesMax,
+    }
     try {
-      return await exchange(await this.#connect(url, proxy, request), request.body)
+      if (proxy === null) return responseOf(await sendRequest(url, request))
+      return responseOf(await finishRequest(await this.#connect(url, proxy, request), request))
     } catch (cause) {
-      throw request.signal?.aborted ? request.signal.reason : new TypeError('fetch failed', { cause })
+      throw signal?.aborted ? signal.reason : new TypeError('fetch failed', { cause })
     }
   }
 
@@ -61,8 +74,8 @@ export class ProviderClient {
   }
 
   /** Returns a request that has a TLS connection to the provider, and has sent nothing yet. */
-  async #connect(url: URL, proxy: URL, request: ProviderRequest): Promise<ClientRequest> {
-    const tunnel = open(url, proxy, request)
+  async #connect(url: URL, proxy: URL, request: HttpRequest): Promise<ClientRequest> {
+    const tunnel = open(url, request)
     const attempts = [tunnel]
     const late = Promise.withResolvers<void>()
     const timer = this.#clock.setTimer(headStartMs, late.resolve)
@@ -76,7 +89,7 @@ export class ProviderClient {
     const direct = late.promise.then(() => {
       request.signal?.throwIfAborted()
       if (winner !== null) return winner
-      const attempt = open(url, null, request)
+      const attempt = open(url, { ...request, proxy: null })
       attempts.push(attempt)
       return attempt.ready
     })
@@ -103,9 +116,9 @@ export class ProviderClient {
   }
 }
 
-function open(url: URL, proxy: URL | null, { method, headers, signal }: ProviderRequest) {
-  const agent = agentFor(url, proxy, { timeout: silenceMsMax })
-  const sent = https.request(url, { method, headers: Object.fromEntries(new Headers(headers)), agent, signal })
+function open(url: URL, request: HttpRequest) {
+  const { signal } = request
+  const sent = openRequest(url, request)
   const ready = new Promise<ClientRequest>((resolve, reject) => {
     // A request that waits for a tunnel reports its abort only when the tunnel ends.
     signal?.addEventListener('abort', () => reject(signal.reason), { once: true })
@@ -117,19 +130,7 @@ function open(url: URL, proxy: URL | null, { method, headers, signal }: Provider
   return { sent, ready }
 }
 
-async function exchange(sent: ClientRequest, form: unknown): Promise<Response> {
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    sent.on('response', resolve).on('error', reject)
-    if (sent.destroyed) reject(new Error('the connection was closed'))
-    else sent.end(form == null ? undefined : String(form))
-  })
-  const chunks: Buffer[] = []
-  let length = 0
-  for await (const chunk of response) {
-    length += chunk.length
-    if (length > responseBytesMax) throw new Error('the response is too long')
-    chunks.push(chunk)
-  }
-  const headers = Object.entries(response.headers).map(([name, value]): [string, string] => [name, String(value)])
-  return new Response(length === 0 ? null : Buffer.concat(chunks), { status: response.statusCode ?? 0, headers })
+function responseOf({ status, headers, body }: WholeResponse): Response {
+  const pairs = Object.entries(headers).map(([name, value]): [string, string] => [name, String(value)])
+  return new Response(body.length === 0 ? null : body, { status, headers: pairs })
 }

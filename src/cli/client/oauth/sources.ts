@@ -1,10 +1,11 @@
 /** Gets tokens from a provider's token endpoint or from a command, within limits on time and size. */
 import { once } from 'node:events'
-import type { IncomingMessage } from 'node:http'
 import type { Readable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ConnectionOptions } from 'node:tls'
 import { systemCode } from '../../../base/errors.ts'
+import { sendRequest } from '../../../platform/store/http-request.ts'
+import { proxyFor } from '../../../platform/store/proxy.ts'
 import { fieldsOf } from './tokens.ts'
 
 export interface ClientCredentials {
@@ -84,15 +85,20 @@ function refusalText({ status, text }: Response, secret: string): string {
 }
 
 async function post({ url, parameters, tls }: ClientCredentials, auth: string | null, signal: AbortSignal) {
-  const { request } = process.getBuiltinModule(url.protocol === 'https:' ? 'node:https' : 'node:http')
-  const headers = { accept: 'application/json', 'content-type': 'application/x-www-form-urlencoded' }
-  const body = new URLSearchParams({ grant_type: 'client_credentials', ...parameters }).toString()
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    request(url, { ...tls, method: 'POST', auth, headers, signal }, resolve)
-      .on('error', reject)
-      .end(body)
+  const response = await sendRequest(url, {
+    proxy: proxyFor(url, process.env),
+    method: 'POST',
+    headers: {
+      accept: 'application/json',
+      'content-type': 'application/x-www-form-urlencoded',
+      ...(auth !== null && { authorization: `Basic ${Buffer.from(auth).toString('base64')}` }),
+    },
+    body: new URLSearchParams({ grant_type: 'client_credentials', ...parameters }).toString(),
+    tls,
+    signal,
+    responseBytesMax: outputCharsMax,
   })
-  return { status: response.statusCode ?? 0, text: await textOf(response) }
+  return { status: response.status, text: response.body.toString() }
 }
 
 /** Runs a shell command. It gets no standard input, which may hold the records of `produce`. */
