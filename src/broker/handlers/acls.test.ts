@@ -85,3 +85,15 @@ test('a client without the Alter permission on the cluster cannot create ACLs', 
   const { results } = await ask(apis.createAcls, 3, { creations: [rule] })
   assert.deepEqual(results.map(errorIn), ['CLUSTER_AUTHORIZATION_FAILED'])
 })
+
+test('an ACL with an empty host or a malformed subnet is refused, and any other host is stored, as in Kafka', async () => {
+  const { create, storage } = await world()
+  const refused = ['', '10.1.0.0/33', '10.1.0/16', '10.1.0.0/', '::/129', 'example.com/8']
+  const stored = ['10.1.2.3/16', '2001:db8::/32', 'localhost']
+  const results = await create(...[...refused, ...stored].map(host => ({ ...rule, host })))
+  assert.deepEqual(results.map(errorIn), [...refused.map(() => 'INVALID_REQUEST'), ...stored.map(() => 'NONE')])
+  assert.deepEqual(
+    Array.from(storage.security.state.acls.all(), ({ host }) => host),
+    stored,
+  )
+})

@@ -15,6 +15,7 @@ import {
   permissions,
   resourceTypes,
 } from '../../security/acl.ts'
+import { subnetOf } from '../../security/addresses.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { CreateAclsRequest, CreateAclsResponse } from '../../wire/messages/create-acls.ts'
@@ -61,7 +62,7 @@ export const createAcls = handler({
     if ('errorCode' in managed) return { results: creations.map(() => managed) }
     const asked = creations.map(({ resourcePatternType: patternType, permissionType: permission, ...rest }) => {
       const acl = { ...rest, patternType, permission }
-      const [invalid, foreign] = [aclProblem(acl), managed.whyNotAcl(acl)]
+      const [invalid, foreign] = [aclProblem(acl) ?? newHostProblem(acl.host), managed.whyNotAcl(acl)]
       if (invalid !== null) return { acl, problem: refused('INVALID_REQUEST', invalid) }
       if (foreign !== null) auditDenial(context, accessRules.createAcls, clusterResource)
       return { acl, problem: foreign === null ? null : refused(accessRules.createAcls.refusal, foreign) }
@@ -203,6 +204,12 @@ function whyNoFilter({ resourceType, patternType, operation, permission }: AclFi
     (operation === any || isOneOf(operations, operation)) &&
     (permission === any || isOneOf(permissions, permission))
   return isKnown ? null : refused('INVALID_REQUEST', 'The filter has parts that this broker does not know.')
+}
+
+/** Not part of `aclProblem`, because such an ACL may be stored, and must remain removable. */
+function newHostProblem(host: string): string | null {
+  if (host === '') return 'Invalid empty host'
+  return host.includes('/') && subnetOf(host) === null ? 'Invalid subnet; write it as in 10.1.0.0/16' : null
 }
 
 const nameCharsMax = 32_767
