@@ -104,11 +104,12 @@ export class AppliedMetadata {
     this.#groupConfigChanges = changes
     const hasBareVersions = this.#state.bareVersions !== this.#bareVersions
     this.#bareVersions = this.#state.bareVersions
-    if (touched === null || hasBareVersions) hooks.onTopics?.(null)
-    else if (touched.length > 0 || hasNewGroupConfigs) hooks.onTopics?.(new Set(touched.map(({ topicId }) => topicId)))
     const { departures } = this.#state.security
     const areUsersGone = touched === null || departures !== this.#departures
     this.#departures = departures
+    if (touched === null || hasBareVersions) hooks.onTopics?.(null)
+    else if (touched.length > 0 || hasNewGroupConfigs || areUsersGone)
+      hooks.onTopics?.(new Set(touched.map(({ topicId }) => topicId)))
     if (areUsersGone) hooks.onUsersGone?.()
     if (this.#logBytes < logBytesMax) return
     this.#logBytes = 0

@@ -1,10 +1,15 @@
 /** Schedules over HTTP and on the command line, with a real broker process that is killed. */
 import assert from 'node:assert/strict'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { it } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import { startBroker } from '../../src/index.ts'
 import type { ScheduleDescription } from '../../src/services/queues/schedules/api.ts'
 import { Cli } from '../support/cli.ts'
 import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
+import { TokenIssuer } from '../support/tokens.ts'
 import { eventually } from '../support/waiting.ts'
 
 interface Responded {
@@ -77,4 +82,51 @@ it('a schedule keeps adding jobs after a broker kill, and an operator can list a
   const ticks = records.map(record => record.headers.slice(1).join())
   assert.ok(ticks.length >= 3)
   assert.deepEqual([...new Set(ticks)], ticks)
+})
+
+it('a schedule pauses when the user with a password who set it last is deleted, until it is set again', async () => {
+  await using folder = await tempDir()
+  const issuer = new TokenIssuer('key')
+  const keys = pathToFileURL(join(folder.path, 'keys.json'))
+  await writeFile(keys, issuer.keySet)
+  await using broker = await startBroker({
+    http: true,
+    users: { admin: 'secret', ada: 'secret' },
+    configs: { 'sasl.oauthbearer.jwks.endpoint.url': keys.href, 'allow.everyone.if.no.acl.found': true },
+  })
+  await broker.createTopic('mail')
+  const [admin, ada] = ['admin', 'ada'].map(user => `Basic ${btoa(`${user}:secret`)}`) as [string, string]
+  const send = async (authorization: string, path: string, body?: object) => {
+    const headers = { authorization, 'content-type': 'application/json' }
+    const request = { headers, ...(body && { method: 'POST', body: JSON.stringify(body) }) }
+    const response = await fetch(`http://${broker.http!.replace('http://', '')}/api/v1/${path}`, request)
+    assert.equal(response.status, 200)
+    return (await response.json()) as Responded
+  }
+  const hourMs = 3_600_000
+  const set = (authorization: string, name: string) =>
+    send(authorization, 'topics/mail/schedule', { name, everyMs: hourMs, job: { value: name } })
+  const list = async () => (await send(admin, 'topics/mail/schedules', {})).schedules!
+  const tickingInAnHour = async () => {
+    const nowMs = broker.clock.now()
+    await broker.clock.advance(hourMs)
+    return (await list()).flatMap(({ name, last }) => ((last?.tickMs ?? 0) > nowMs ? name : []))
+  }
+  for (const name of ['own', 'taken over']) await set(ada, name)
+  await set(admin, 'taken over')
+  await set(`Bearer ${issuer.token({ sub: 'ada', exp: 9e9 })}`, 'with a token')
+  assert.deepEqual(await tickingInAnHour(), ['own', 'taken over', 'with a token'])
+
+  await broker.removeUser('ada')
+  assert.deepEqual(await tickingInAnHour(), ['taken over', 'with a token'])
+  const [own] = await list()
+  assert.equal(own!.nextMs, null)
+  assert.match(own!.problem!, /paused.*set it again/i)
+  assert.match(JSON.stringify(await send(admin, 'health')), /SCHEDULES_STUCK.*1 schedule is paused/)
+
+  await broker.addUser('ada', 'secret')
+  await broker.reset(await broker.snapshot())
+  assert.deepEqual(await tickingInAnHour(), ['taken over', 'with a token'], 'a namesake does not revive it')
+  await set(ada, 'own')
+  assert.deepEqual(await tickingInAnHour(), ['own', 'taken over', 'with a token'])
 })

@@ -1,4 +1,5 @@
 /** The routes of schedules. docs/http.md guarantees their formats. */
+import { userOf } from '../../../security/principal.ts'
 import type { Timing } from '../../../services/queues/schedules/api.ts'
 import type { Reply, WriteCall, WriteRoute } from '../route.ts'
 import { bytesIn, headersIn, objectIn, textIn, wrongField } from './fields.ts'
@@ -14,7 +15,7 @@ export const scheduleHandlers = {
   'POST /api/v1/topics/:name/schedules': { action: null, quotas: ['request_percentage'], run: list },
 } satisfies Readonly<Record<string, WriteRoute>>
 
-async function set({ gateway, name: topic, body, bodyBytes }: WriteCall): Promise<Reply> {
+async function set({ gateway, caller: { login }, name: topic, body, bodyBytes }: WriteCall): Promise<Reply> {
   const {
     name: given,
     job,
@@ -32,12 +33,15 @@ async function set({ gateway, name: topic, body, bodyBytes }: WriteCall): Promis
   if (value === undefined) throw wrongField('job', 'needs a value; null is a tombstone')
   gateway.charge('producer_byte_rate', bodyBytes)
   // The service validates the timing and the options, their types included.
-  const done = await gateway.schedules.set(topic, name, timing as Timing, {
+  const scheduled = {
     ...Object.fromEntries(Object.entries(options).filter(([, option]) => option !== null)),
     key: bytesIn(key, 'job.key'),
     value: bytesIn(value, 'job.value'),
     headers: headers == null ? [] : headersIn(headers, 'job.headers'),
-  })
+  }
+  // A token or a certificate has no stored user, although it may have the name of one.
+  const setBy = login === null || login.mechanism === 'OAUTHBEARER' ? null : userOf(login.principal)
+  const done = await gateway.schedules.set(topic, name, timing as Timing, scheduled, setBy)
   // The message names the limit, which need not be the topic's.
   if (done.error === 'MESSAGE_TOO_LARGE') return refusedReply(done, { hint: 'schedule a smaller job' })
   if (done.error !== 'NONE') return refusedReply(done)

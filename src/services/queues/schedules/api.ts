@@ -8,9 +8,15 @@ import type { Done } from '../../../engine/api/refusals.ts'
 export interface Schedules {
   /**
    * Creates or replaces a schedule of a topic, and resolves when it is durable. If the timing is the same as before,
-   * the next tick stays as it is. Needs WRITE on the topic.
+   * the next tick stays as it is. Needs WRITE on the topic. The schedule pauses when the user `setBy` is deleted.
    */
-  set(topic: string, name: string, timing: Timing, job: ScheduledJob): Promise<Done<{ readonly nextMs: number }>>
+  set(
+    topic: string,
+    name: string,
+    timing: Timing,
+    job: ScheduledJob,
+    setBy?: string | null,
+  ): Promise<Done<{ readonly nextMs: number }>>
   /** A tick that has begun may still add its job. Needs WRITE on the topic. */
   remove(topic: string, name: string): Promise<Done<{ readonly removed: boolean }>>
   /**
@@ -42,11 +48,11 @@ export interface ScheduleDescription {
   readonly timeZone: string | null
   readonly everyMs: number | null
   readonly skipWhileUnfinishedIn?: string
-  /** The next tick. It is in the past while its job cannot be written, and null if there is no further tick. */
+  /** The next tick. It is in the past while its job cannot be written, and null if there is none, as in a pause. */
   readonly nextMs: number | null
   /** The latest job. */
   readonly last: { readonly tickMs: number; readonly partition: number; readonly offset: number } | null
-  /** Why the tick that is due has not added its job, or null. */
+  /** Why the tick that is due has not added its job, or why the schedule is paused. Otherwise null. */
   readonly problem: string | null
 }
 

@@ -108,6 +108,11 @@ export class ScheduleCoordinator {
     return this.#topic.all()[0]?.ticker.stuckCount() ?? 0
   }
 
+  /** Likewise for the schedules whose user was deleted. */
+  pausedCount(): number {
+    return [...(this.#topic.all()[0]?.stored.all() ?? [])].filter(({ progress }) => progress.isPaused).length
+  }
+
   close(): Promise<void> {
     return this.#topic.close()
   }

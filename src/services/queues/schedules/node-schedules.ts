@@ -73,10 +73,14 @@ export class ScheduleSubsystem implements Subsystem {
 
   /** The note names no topic, because its reader may not be allowed to see them all. */
   #notes(): readonly ClusterNote[] {
-    const count = this.coordinator.stuckCount()
-    if (count === 0) return []
-    const which = count === 1 ? '1 schedule cannot add its job' : `${count} schedules cannot add their jobs`
-    const message = `${which}. The broker keeps trying; 'tidelog queue schedules' shows each cause`
-    return [{ code: 'SCHEDULES_STUCK', message }]
+    const stuck = this.coordinator.stuckCount()
+    const paused = this.coordinator.pausedCount()
+    const failing = stuck === 1 ? '1 schedule cannot add its job' : `${stuck} schedules cannot add their jobs`
+    const pausing = paused === 1 ? '1 schedule is paused, because its' : `${paused} schedules are paused, because their`
+    const messages = [
+      stuck > 0 && `${failing}. The broker keeps trying; 'tidelog queue schedules' shows each cause`,
+      paused > 0 && `${pausing} user was deleted; 'tidelog queue schedules' shows which to set again or remove`,
+    ]
+    return messages.flatMap(message => (message ? { code: 'SCHEDULES_STUCK', message } : []))
   }
 }

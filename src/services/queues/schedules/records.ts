@@ -8,6 +8,7 @@ import type { KeyAndValue, UnknownRecord } from '../../../coordinator/state/stat
 import {
   array,
   type Body,
+  bool,
   int16,
   int32,
   int64,
@@ -42,7 +43,8 @@ export const jobField = struct({
   value: nullableBytes,
   headers: array(struct({ key: string, value: nullableBytes })),
 })
-export const definitionFields = { ...timingFields, job: jobField }
+/** `setBy` is the user whose password the client used. It is null for any other client, and from earlier releases. */
+export const definitionFields = { ...timingFields, job: jobField, setBy: tagged(1, 0, nullableString, null) }
 export const lastField = nullableSince(0, struct({ tickMs: int64, partition: int32, offset: int64 }))
 
 const tableOf = <const T extends Table>(name: string, body: T) =>
@@ -56,15 +58,17 @@ const progressTable = tableOf('ScheduleProgress', {
   nextMs: int64,
   claim: nullableSince(0, struct({ partition: int32, fromOffset: int64, leaderEpoch: int32 })),
   last: lastField,
+  isPaused: tagged(0, 0, bool, false),
 })
 
 export type Definition = Omit<Body<typeof definitionTable>, 'version'>
 
 /**
  * No tick up to `afterMs` needs a job, except `nextMs`. A `claim` means that the job of `nextMs` may have been added
- * already, and if so, to that partition, at or after that offset.
+ * already, and if so, to that partition, at or after that offset. `isPaused` is stored, so that a later user with the
+ * name of `setBy` does not revive the schedule.
  */
-export type Progress = Omit<Body<typeof progressTable>, 'version'>
+export type Progress = Omit<Body<typeof progressTable>, 'version' | 'isPaused'> & { readonly isPaused?: boolean }
 export type Claim = NonNullable<Progress['claim']>
 
 export type ScheduleRecord = ScheduleId &
@@ -109,7 +113,7 @@ export function decodeDefinition(bytes: Buffer): Definition {
   return decodeRecord(definitionTable, ownCopy(bytes))
 }
 
-export function timingOf({ cron, timeZone, everyMs }: Omit<Definition, 'job'>): StoredTiming {
+export function timingOf({ cron, timeZone, everyMs }: Omit<Definition, 'job' | 'setBy'>): StoredTiming {
   return { cron, timeZone, everyMs: cron === null ? everyMs : null }
 }
 

@@ -342,6 +342,7 @@ describe('a job schedule', () => {
       timeZone: 'UTC',
       everyMs: 0,
       skipWhileUnfinishedIn: null,
+      setBy: null,
       job: { key: null, value: null, headers: [] },
     }
     const progress = { afterMs: virtualEpochMs, nextMs: virtualEpochMs + 9 * hourMs, claim: null, last: null }

@@ -60,8 +60,14 @@ export class ScheduleService implements Schedules {
     this.#caller = caller
   }
 
-  set(topic: string, name: string, timing: Timing, job: ScheduledJob): ReturnType<Schedules['set']> {
-    return this.#set(topic, name, timing, job).catch(this.#deps.failed)
+  set(
+    topic: string,
+    name: string,
+    timing: Timing,
+    job: ScheduledJob,
+    setBy: string | null = null,
+  ): ReturnType<Schedules['set']> {
+    return this.#set(topic, name, timing, job, setBy).catch(this.#deps.failed)
   }
 
   remove(topic: string, name: string): ReturnType<Schedules['remove']> {
@@ -72,7 +78,13 @@ export class ScheduleService implements Schedules {
     return this.#list(topic).catch(this.#deps.failed)
   }
 
-  async #set(topicName: string, name: string, given: Timing, givenJob: ScheduledJob): ReturnType<Schedules['set']> {
+  async #set(
+    topicName: string,
+    name: string,
+    given: Timing,
+    givenJob: ScheduledJob,
+    setBy: string | null,
+  ): ReturnType<Schedules['set']> {
     const { storage, clock } = this.#deps
     const found = await this.#caller.authorized(accessRules.produce, topicName)
     if (found.error !== 'NONE') return found
@@ -95,6 +107,7 @@ export class ScheduleService implements Schedules {
       ...timing,
       everyMs: timing.everyMs ?? 0,
       skipWhileUnfinishedIn,
+      setBy,
       job: { key, value, headers: headers.map(([key, value]) => ({ key, value })) },
     }
     const response = await this.#deps.change({ topicId: found.topic.id, name, definition })

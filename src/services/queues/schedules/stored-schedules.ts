@@ -97,14 +97,21 @@ export class StoredSchedules {
     const key = keyOf({ topicId, name })
     return this.#change(key, async () => {
       const former = this.#schedules.get(key)
-      if (former !== undefined && !this.#hasFailed && encodeDefinition(former.definition).equals(encoded)) return former
+      const isSettled = former !== undefined && !this.#hasFailed && !former.progress.isPaused
+      if (isSettled && encodeDefinition(former.definition).equals(encoded)) return former
       const moreCount = former === undefined ? 1 : 0
       const moreBytes = encoded.length - (former?.bytes ?? 0)
       if (moreCount > 0 && this.#count >= schedulesMax) return tooMany
       if (moreBytes > 0 && this.#bytes + moreBytes > definitionsBytesMax) return tooLarge
       const progress = progressOf(former)
       if ('error' in progress) return progress
-      const next = { topicId, name, definition: decodeDefinition(encoded), progress, bytes: encoded.length }
+      const next = {
+        topicId,
+        name,
+        definition: decodeDefinition(encoded),
+        progress: { ...progress, isPaused: false },
+        bytes: encoded.length,
+      }
       this.#count += moreCount
       this.#bytes += moreBytes
       const failed = await this.#write(recordsOf(next), () =>

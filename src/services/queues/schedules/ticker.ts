@@ -69,6 +69,7 @@ const reportEveryMs = 60_000
 const correctionMs = 3 * 3_600_000
 
 const clocksDisagree = failure('BROKER_NOT_AVAILABLE', "The nodes' clocks disagree, so the time is not known.")
+const pausedText = 'It is paused, because the user who set it was deleted. Set it again, or remove it.'
 const noController = failure('BROKER_NOT_AVAILABLE', 'The controller does not respond.')
 
 export class Ticker {
@@ -81,15 +82,25 @@ export class Ticker {
   readonly #corrected = new WeakMap<Progress, Position>()
   #reportAtMs = 0
   #keyless = 0
+  /** False while the schedules are loading. */
+  #isAwake = false
 
   constructor(deps: TickerDeps, stored: StoredSchedules) {
     this.#deps = deps
     this.#lifetime = new ServiceLifetime(deps.clock)
     this.#stored = stored
+    let { departures } = deps.storage.security.state
+    // Without waiting for the next check, by which time a user with the same name may have been added.
+    const checkIfUsersAreGone = () => {
+      if (departures !== deps.storage.security.state.departures && this.#isAwake) this.wake()
+      departures = deps.storage.security.state.departures
+    }
+    this.#lifetime.onEnd(deps.storage.onChange(checkIfUsersAreGone))
   }
 
   /** Call after the schedules are loaded, and after one was set. */
   wake(): void {
+    this.#isAwake = true
     this.#checkIn(0)
   }
 
@@ -119,6 +130,7 @@ export class Ticker {
   }
 
   describe(schedule: Schedule): { readonly nextMs: number; readonly problem: string | null } {
+    if (schedule.progress.isPaused) return { nextMs: noTick, problem: pausedText }
     const nowMs = this.#nowMs()
     if (nowMs === null) return { nextMs: schedule.progress.nextMs, problem: clocksDisagree.message }
     return { nextMs: this.#position(schedule, nowMs).nextMs, problem: this.#works.get(schedule)?.problem ?? null }
@@ -161,7 +173,9 @@ export class Ticker {
   }
 
   #waitMs(schedule: Schedule, nowMs: number): number {
-    if (schedule.progress.claim !== null || this.#deps.storage.topicById(schedule.topicId) === undefined) return 0
+    if (this.#deps.storage.topicById(schedule.topicId) === undefined) return 0
+    if (schedule.progress.isPaused) return checkMsMax
+    if (schedule.progress.claim !== null || this.#lacksUser(schedule)) return 0
     const { nextMs } = this.#position(schedule, nowMs)
     return nextMs === noTick ? checkMsMax : nextMs - nowMs
   }
@@ -211,6 +225,7 @@ export class Ticker {
     const { topicId, name } = schedule
     const topic = this.#deps.storage.topicById(topicId)
     if (topic === undefined) return this.#removeIfTopicIsGone(schedule)
+    if (this.#lacksUser(schedule)) return this.#pauseIfUserIsGone(schedule, topic)
     const unclaimed = schedule.progress.claim === null ? await this.#claim(schedule, topic) : null
     const { claim, nextMs: tickMs } = schedule.progress
     if (claim === null || !this.#stored.has(schedule)) return unclaimed
@@ -262,6 +277,22 @@ export class Ticker {
     if (!(await storage.catchUp())) return noController
     const removed = storage.topicById(schedule.topicId) === undefined && (await this.#stored.remove(schedule))
     return typeof removed === 'boolean' ? null : removed
+  }
+
+  #lacksUser({ definition: { setBy } }: Schedule): boolean {
+    return setBy !== null && !this.#deps.storage.security.state.users.has(setBy)
+  }
+
+  async #pauseIfUserIsGone(schedule: Schedule, topic: Topic): Promise<Refused | null> {
+    const { definition } = schedule
+    // This node may not have learned of a new user yet.
+    if (!(await this.#deps.storage.catchUp())) return noController
+    if (!this.#lacksUser(schedule)) return null
+    return this.#stored.advance(schedule, () => {
+      if (schedule.definition !== definition) return null
+      this.#deps.report(`the schedule ${schedule.name} of ${topic.name} cannot add its job: ${pausedText}`)
+      return { ...schedule.progress, isPaused: true }
+    })
   }
 
   #retryLater({ topicId, name }: Schedule, work: Work, { message }: Refused): void {
