@@ -93,6 +93,50 @@ describe('the schema registry', () => {
     await r.add('s', proto)
   })
 
+  it('refuses an Avro schema that gives stored numbers another scale or unit, at every level but NONE', async () => {
+    await using r = await started()
+    const decimal = (precision: number, scale?: number) => ({ type: 'bytes', logicalType: 'decimal', precision, scale })
+    const time = (logicalType: string, type = 'long') => ({ type, logicalType })
+    const debezium = (name: string) => ({ type: 'long', 'connect.name': `io.debezium.time.${name}` })
+    const order = (type: unknown) => ({
+      schema: JSON.stringify({ type: 'record', name: 'Order', fields: [{ name: 'value', type }] }),
+    })
+    const refused = [
+      [decimal(9, 2), decimal(9, 4), /Order.value: the reader's decimal has scale \d, and the writer's \d/],
+      [decimal(9), decimal(9, 2), /scale/],
+      [['null', decimal(9, 2)], ['null', decimal(9, 4)], /scale/],
+      [time('timestamp-millis'), time('timestamp-micros'), /Order.value: .*timestamp-m.* has another unit than/],
+      [[time('timestamp-millis'), 'double'], [time('timestamp-nanos'), 'double'], /unit/],
+      [debezium('Timestamp'), debezium('MicroTimestamp'), /unit/],
+    ] as const
+    const accepted = [
+      [decimal(9, 2), decimal(12, 2)],
+      [decimal(9), decimal(12, 0)],
+      ['long', time('timestamp-millis')],
+      [debezium('Timestamp'), time('timestamp-millis')],
+    ]
+    for (const compatibility of ['BACKWARD', 'FORWARD', 'FULL_TRANSITIVE']) {
+      await r.ok('PUT /config', { compatibility })
+      for (const [at, [before, after, reason]] of refused.entries()) {
+        await r.add(`refused${at}`, order(before))
+        assert.match(await r.refuses(409, `POST /subjects/refused${at}/versions`, order(after)), reason)
+      }
+      for (const [at, types] of accepted.entries())
+        for (const type of types) await r.add(`${compatibility}${at}`, order(type))
+    }
+    await r.ok('PUT /config', { compatibility: 'BACKWARD_TRANSITIVE' })
+    await r.add('days', order(time('date', 'int')))
+    assert.match(await r.refuses(409, 'POST /subjects/days/versions', order(time('timestamp-millis'))), /unit/)
+    assert.match(await r.refuses(409, 'POST /subjects/refused0/versions', order(decimal(4, 2))), /4 digits/)
+
+    await r.ok('PUT /config/refused0', { compatibility: 'NONE' })
+    await r.add('refused0', order(decimal(9, 4)))
+    await r.ok('DELETE /config/refused0')
+    // Neither a stored version nor a successor of the latest one is refused for an earlier change.
+    for (const type of [decimal(9, 2), decimal(12, 4)]) await r.add('refused0', order(type))
+    assert.deepEqual(await r.ok('GET /subjects/refused0/versions'), [1, 2, 3])
+  })
+
   it('serves a Protobuf schema as text or as a serialized descriptor, whichever form was registered', async () => {
     await using r = await started()
     const serialized = await r.ok(`GET /schemas/ids/${await r.add('text', proto)}?format=serialized`)

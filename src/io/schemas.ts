@@ -36,10 +36,13 @@ export interface Identity {
 /** Ends the hash of a `.proto` text with a map field before a nested message. Its descriptor has the entries last. */
 export const entriesLastMark = '.last'
 
+/** Which of two compared schemas directly follows the other in their subject. */
+export type Successor = 'reader' | 'writer'
+
 export interface SchemaJobs {
   /** With `skipsEntries`, the sender's message indexes do not count the entries of Protobuf maps. */
   identify(job: { source: SchemaSource; salt: string; skipsEntries?: boolean }): Identity
-  conflicts(job: { reader: SchemaSource; writer: SchemaSource }): string[]
+  conflicts(job: { reader: SchemaSource; writer: SchemaSource; successor?: Successor | undefined }): string[]
   convert(job: { source: SchemaSource; isSerialized: boolean; hasEntriesLast?: boolean }): string
   /** Those of `names` that are the full names of the schema's records. `imported` is the text of its only reference. */
   recordsAmong(job: { type: SchemaType; text: string; imported: string | null; names: readonly string[] }): string[]

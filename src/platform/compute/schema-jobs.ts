@@ -100,9 +100,9 @@ export const schemaJobs: SchemaJobs = {
       return { ...identity, problem: messageOf(error) }
     }
   },
-  conflicts({ reader, writer }) {
+  conflicts({ reader, writer, successor }) {
     try {
-      return formats[reader.type].conflicts(parse(reader), parse(writer)).map(shortened)
+      return formats[reader.type].conflicts(parse(reader), parse(writer), successor).map(shortened)
     } catch (error) {
       return [`They could not be compared: ${messageOf(error)}`]
     }

@@ -1,5 +1,5 @@
 /** What the registry needs from each schema format. */
-import type { NormalizedSchema, SchemaSource } from '../../io/schemas.ts'
+import type { NormalizedSchema, SchemaSource, Successor } from '../../io/schemas.ts'
 
 /** Every function throws an `Error` whose message tells the user what is wrong with the schema or the record. */
 export interface Format<Parsed> {
@@ -11,7 +11,7 @@ export interface Format<Parsed> {
   /** Absent if clients print a schema without changing its canonical form. */
   likeness?(schema: Parsed): NormalizedSchema
   /** Why `reader` cannot read all that `writer` writes. Each reason names the field and the rule. */
-  conflicts(reader: Parsed, writer: Parsed): string[]
+  conflicts(reader: Parsed, writer: Parsed, successor?: Successor): string[]
   /** The schema as text that every client can parse. */
   text(schema: Parsed): string
   /** The schema in its binary form, in base64. Absent if the format has only text. */

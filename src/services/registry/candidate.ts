@@ -164,7 +164,11 @@ export class Candidate {
       const old = view.sourceOf(schema)
       const found: string[] = []
       const check = async (roles: string, reader: SchemaSource, writer: SchemaSource) => {
-        const all = await view.work('conflicts', { reader, writer })
+        // Scales and units are compared with the latest version only. Otherwise a subject in which one has ever changed
+        // could get no further version at a transitive level.
+        const role = reader === own ? 'reader' : 'writer'
+        const successor = version === versions.at(-1)?.version ? role : undefined
+        const all = await view.work('conflicts', { reader, writer, successor })
         found.push(...all.slice(0, conflictsMax).map(why => `With ${roles} as the writer: ${why}`))
       }
       if (!level.startsWith('FORWARD')) await check(`the new schema as the reader and version ${version}`, own, old)

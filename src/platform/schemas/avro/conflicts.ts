@@ -2,8 +2,10 @@
  * Avro's rules of schema resolution, with the verdicts of Apache Avro's `SchemaCompatibility`. avsc's resolver stops at the
  * first conflict, and does not name its field.
  */
+import type { Successor } from '../../../io/schemas.ts'
 import { conflictsMax } from '../limits.ts'
 import { hasValidDefault } from './defaults.ts'
+import { whyMisread } from './logical-types.ts'
 import { type AvroField, type AvroType, symbolsOf } from './types.ts'
 
 interface Conflict {
@@ -20,7 +22,8 @@ const promotions: Readonly<Record<string, readonly string[]>> = {
   bytes: ['string'],
 }
 
-export function avroConflicts(readerRoot: AvroType, writerRoot: AvroType): string[] {
+/** With a `successor`, it also compares the scales and units of logical types. */
+export function avroConflicts(readerRoot: AvroType, writerRoot: AvroType, successor?: Successor): string[] {
   const known = new Map<AvroType, Map<AvroType, Conflict[]>>()
 
   function compare(reader: AvroType, writer: AvroType): Conflict[] {
@@ -37,7 +40,11 @@ export function avroConflicts(readerRoot: AvroType, writerRoot: AvroType): strin
   function compareOnce(reader: AvroType, writer: AvroType): Conflict[] {
     if (writer.kind === 'union') return writer.members.flatMap(branch => compare(reader, branch))
     if (reader.kind === 'union') {
-      const candidates = reader.members.filter(branch => matches(branch, writer)).map(branch => compare(branch, writer))
+      const branches = reader.members.filter(branch => matches(branch, writer))
+      // A reader takes the branch of the writer's own type, even if another would keep the value.
+      const misread = misreadings(branches.find(({ kind }) => kind === writer.kind) ?? branches[0] ?? writer, writer)
+      if (misread.length > 0) return misread
+      const candidates = branches.map(branch => compare(branch, writer))
       if (candidates.some(found => found.length === 0)) return []
       return candidates[0] ?? here(`the reader's union has no branch for the writer's ${describe(writer)}`)
     }
@@ -45,6 +52,8 @@ export function avroConflicts(readerRoot: AvroType, writerRoot: AvroType): strin
       const reason = reader.kind === writer.kind ? `: the names differ, and the reader has no alias ${writer.name}` : ''
       return here(`the reader's ${describe(reader)} cannot read the writer's ${describe(writer)}${reason}`)
     }
+    const misread = misreadings(reader, writer)
+    if (misread.length > 0) return misread
     switch (reader.kind) {
       case 'array':
       case 'map':
@@ -68,6 +77,11 @@ export function avroConflicts(readerRoot: AvroType, writerRoot: AvroType): strin
         return reader.fields.flatMap(field => under(`.${field.name}`, compareField(field, written)))
       }
     }
+  }
+
+  function misreadings(reader: AvroType, writer: AvroType): Conflict[] {
+    const why = successor === undefined ? null : whyMisread(reader, writer, successor === 'reader')
+    return why === null ? [] : here(why)
   }
 
   function compareField(field: AvroField, written: ReadonlyMap<string, AvroField>): Conflict[] {

@@ -35,7 +35,7 @@ export const avro: Format<AvroSchema> = {
     ]
     return { content, indexes: '', extras: whole === content ? '' : whole }
   },
-  conflicts: (reader, writer) => avroConflicts(reader.root, writer.root),
+  conflicts: (reader, writer, successor) => avroConflicts(reader.root, writer.root, successor),
   text: schema => schema.text,
   decode: (schema, bytes) => decodeAvro(schema.root, bytes),
 }

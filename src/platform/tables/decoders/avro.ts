@@ -1,6 +1,7 @@
 /** Avro records as the values of columns. */
 import { asError } from '../../../base/errors.ts'
 import { decodeAvro } from '../../schemas/avro/decode.ts'
+import { logicalTypeOf } from '../../schemas/avro/logical-types.ts'
 import { type AvroType, symbolsOf } from '../../schemas/avro/types.ts'
 import { decimalJson, isoTime } from '../../schemas/json-values.ts'
 import { checkRecordNesting } from '../../schemas/limits.ts'
@@ -30,17 +31,6 @@ const primitives: Readonly<Record<string, Reader>> = {
   double: reader('double', cursor => cursor.bytes.readDoubleLE(cursor.skip(8))),
   string: reader('string', cursor => cursor.text(sized(cursor))),
 }
-
-/** Kafka Connect and Debezium mark their types with `connect.name`. */
-const connectTypes = new Map([
-  ['org.apache.kafka.connect.data.Date', 'date'],
-  ['org.apache.kafka.connect.data.Time', 'time-millis'],
-  ['org.apache.kafka.connect.data.Timestamp', 'timestamp-millis'],
-  ['io.debezium.time.Date', 'date'],
-  ['io.debezium.time.Timestamp', 'local-timestamp-millis'],
-  ['io.debezium.time.MicroTimestamp', 'local-timestamp-micros'],
-  ['io.debezium.time.NanoTimestamp', 'local-timestamp-nanos'],
-])
 
 /** Debezium's infinities are near the ends of a long, in any unit. */
 const infiniteMin = 9_223_372_000_000_000_000n
@@ -175,10 +165,11 @@ function fail(message: string): never {
 }
 
 /** Avro ignores a logical type that does not suit its type, and so do this function and the next. */
-function time({ kind, attributes }: AvroType): Reader | undefined {
+function time(avroType: AvroType): Reader | undefined {
+  const { kind, attributes } = avroType
   if (kind === 'string' && attributes['connect.name'] === 'io.debezium.time.ZonedTimestamp')
     return { ...primitives['string']!, shape: isoTimestamp }
-  const logical = attributes['logicalType'] ?? connectTypes.get(attributes['connect.name'] as string)
+  const logical = logicalTypeOf(avroType)
   if (typeof logical !== 'string') return undefined
   if (logical === 'date' && kind === 'int')
     return reader('date', cursor => clampedDays(int.read(cursor) as number, cursor))
