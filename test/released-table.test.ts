@@ -3,9 +3,10 @@ import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { it } from 'node:test'
+import { tableFormat } from '../src/platform/tables/format.ts'
 import { rowsIn } from '../src/platform/tables/testing/table.ts'
-import { decodeManifest, decodeManifestList } from '../src/services/tables/manifests.ts'
-import { parseMetadata } from '../src/services/tables/metadata.ts'
+import { decodeManifest, decodeManifestList, pathOf } from '../src/services/tables/manifests.ts'
+import { columnsOf, parseMetadata } from '../src/services/tables/metadata.ts'
 import { folderOf } from './released/releases.ts'
 import { unpack } from './support/archive.ts'
 import { Cli } from './support/cli.ts'
@@ -38,22 +39,27 @@ const jsonOf = (count: unknown) =>
 async function rowsOf(pattern: string) {
   const folder = dirname(globSync(join(pattern, 'metadata'))[0]!)
   const read = (path: string) => readFileSync(join(folder, path))
-  const { snapshots } = parseMetadata(`${read(`metadata/v${read('metadata/version-hint.text')}.metadata.json`)}`, '')
-  const manifests = decodeManifestList(readFileSync(new URL(snapshots.at(-1)!['manifest-list'])))
+  const metadata = parseMetadata(`${read(`metadata/v${read('metadata/version-hint.text')}.metadata.json`)}`, '')
+  const manifests = decodeManifestList(read(pathOf(metadata.snapshots.at(-1)!['manifest-list'])))
   const files = manifests.flatMap(({ path }) => decodeManifest(read(path)))
-  return (await Promise.all(files.map(({ path }) => rowsIn({ bytes: read(path) }))))
-    .flat()
+  // Like a reader, a merge finds the columns of each file by their ids.
+  const merged = tableFormat.merge(
+    columnsOf(metadata),
+    files.map(({ path }) => read(path)),
+  )
+  return (await rowsIn(merged))
     .sort((a, b) => Number(a._kafka['offset']) - Number(b._kafka['offset']))
     .map(row => Object.fromEntries(Object.entries(row).filter(([name, value]) => name[0] !== '_' && value !== null)))
 }
 
-it('a table of release 0.8.0 goes on in its columns, and gets the new rules for new ones', async () => {
+it('a table of release 0.8.0 goes on in its columns, under the names of their fields, and gets the new rules for new ones', async () => {
   await using dir = await tempDir()
   unpack(join(folderOf('715c0d3'), 'table.tar.gz'), dir.path)
   const store = join(dir.path, 'store')
   await using broker = await Tidelog.start({ dataDir: join(dir.path, 'data'), httpPort: 0, flags: ['--store', store] })
   const table = tableFolder(store, 't')
-  const former = { count: 1n, old_status: '"paid"', old_id: 'dotted', old_id_2: 'exact' }
+  const former = { count: 1n, old_status: '"paid"', old_id: 'exact', old_id_2: 'dotted' }
+  assert.deepEqual(await rowsOf(table), [{ ...former, old_id: 'dotted', old_id_2: 'exact' }])
   const expected: object[] = [former]
 
   async function write(row: object, count: unknown = 1): Promise<void> {

@@ -61,6 +61,23 @@ test('a table writer reports a partition without a leader, and continues with th
   assert.deepEqual([values(), process.writer.status.problem, process.writer.status.lag], [['1.0', '0.0'], null, 0])
 })
 
+test('a table has the names of its columns corrected with its next rows, and never again', async () => {
+  const { world, process, commits } = begin()
+  const corrected: boolean[] = []
+  world.format = {
+    ...textFormat,
+    encoder(columns, _isUpgraded, options) {
+      if (columns !== null) corrected.push(options?.correctsNames === true)
+      return textFormat.encoder(columns)
+    },
+  }
+  await commits(2)
+  process.kill()
+  world.start()
+  await commits(1)
+  assert.deepEqual(corrected, [true, false, false])
+})
+
 test('a table skips records that were deleted before it read them, and records the gap', async () => {
   const { partition, commits, pass, values, progress } = begin()
   await commits(1)

@@ -92,6 +92,8 @@ export interface FieldMisfits {
 export interface EncoderOptions {
   /** Whether a column may get a name or type that release 0.8.0 would not give it. */
   readonly hasRefinedColumns?: boolean | undefined
+  /** Whether a column that has the name of another field gives it up. */
+  readonly correctsNames?: boolean | undefined
   /** The zone of times without an offset; UTC by default. */
   readonly timeZone?: string | undefined
 }

@@ -67,7 +67,7 @@ export class TableWorld {
     const { prng } = this.scheduler
     let isAlive = true
     const format: TableFormat = {
-      encoder: columns => this.format.encoder(columns),
+      encoder: (...given) => this.format.encoder(...given),
       merge: (columns, files) => this.format.merge(columns, files),
     }
     const newJobs = () => tableJobs(format, (_codec, bytes) => bytes)

@@ -183,6 +183,40 @@ export function match(before: Columns, root: Struct, version: Version): Matched 
   return { columns: { fields, lastId, sources: JSON.stringify(sources) }, ids, unrefined }
 }
 
+/**
+ * Gives each field the column name that is its own, where a look-alike has it: `user.id` may have taken `user_id`.
+ * Readers find columns by their ids, so the new names also hold for earlier rows.
+ */
+export function withCorrectedNames(columns: Columns): Columns {
+  const sources: Sources = JSON.parse(columns.sources)
+  const fieldOf = ({ id, name }: Column) => sources[id]?.names[0] ?? name
+
+  function within(type: ColumnType): ColumnType {
+    if (typeof type === 'string') return type
+    if (type.type === 'struct') return { ...type, fields: corrected(type.fields) }
+    return type.type === 'list' ? { ...type, element: within(type.element) } : { ...type, value: within(type.value) }
+  }
+
+  function corrected(all: readonly Column[]): Column[] {
+    const ofFields = new Set(all.map(column => folded(fieldOf(column))))
+    const isMisnamed = (column: Column) => folded(column.name) !== folded(fieldOf(column))
+    const mislabelled = all.filter(column => isMisnamed(column) && ofFields.has(folded(column.name)))
+    const freed = new Set(mislabelled.map(({ name }) => folded(name)))
+    const owners = all.filter(column => freed.delete(folded(fieldOf(column))))
+    const renamed = new Set([...owners, ...mislabelled])
+    const taken = new Set(all.filter(column => !renamed.has(column)).map(({ name }) => folded(name)))
+    const names = new Map<Column, string>()
+    for (const column of renamed) {
+      const name = freeName(fieldOf(column), taken, ofFields)
+      taken.add(folded(name))
+      names.set(column, name)
+    }
+    return all.map(column => ({ ...column, name: names.get(column) ?? column.name, type: within(column.type) }))
+  }
+
+  return { ...columns, fields: corrected(columns.fields) }
+}
+
 const messageOf = (number = '') => number.split('#')[0]!
 
 /** Whether all values of a column are known to be of one type, whose names are `owners`. */

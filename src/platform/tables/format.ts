@@ -14,7 +14,16 @@ import type {
   TableFormat,
   TableRecord,
 } from '../../io/table-format.ts'
-import { hasOwnColumn, type Matched, match, noColumns, ownNumber, renamingSchemas, type Version } from './columns.ts'
+import {
+  hasOwnColumn,
+  type Matched,
+  match,
+  noColumns,
+  ownNumber,
+  renamingSchemas,
+  type Version,
+  withCorrectedNames,
+} from './columns.ts'
 import { attempt, avroNamesOf, type Decoded, decode, decodeAgain, fieldAndReasonOf } from './decoders/by-schema.ts'
 import {
   limits,
@@ -31,7 +40,8 @@ import { ParquetFile } from './parquet/file.ts'
 import { fieldWriters, type Write, writeNull } from './rows.ts'
 
 export const tableFormat: TableFormat = {
-  encoder: (columns, isUpgraded = false, options = {}) => new Encoder(columns, isUpgraded, options),
+  encoder: (columns, isUpgraded = false, options = {}) =>
+    new Encoder(columns && options.correctsNames ? withCorrectedNames(columns) : columns, isUpgraded, options),
   merge({ fields }, files) {
     const merged = new ParquetFile(fields)
     for (const file of files) merged.addFile(file)

@@ -73,6 +73,8 @@ export interface Progress {
   readonly lastError: string | null
   /** The zone in which the table last read a time without an offset. It keeps the log from repeating that. */
   readonly assumedZone?: string
+  /** Set once the names of the columns were corrected. From then on, no name passes to another field. */
+  readonly hasCorrectedNames?: true
   /** The number of offsets in all gaps. */
   readonly missedOffsets: number
   /** The latest gaps, oldest first. */

@@ -100,7 +100,9 @@ export class RowCopier {
       const errorRows = before.errorRows + (rows?.errorRows ?? 0)
       lastError = rows?.lastError ?? lastError
       const zone = rows?.hasLocalTimes === true && { assumedZone: begin.timeZone ?? 'UTC' }
-      return { rows, problem, progress: { ...before, ...zone, positions, gaps, missedOffsets, errorRows, lastError } }
+      const names = rows !== null && ({ hasCorrectedNames: true } as const)
+      const progress = { ...before, ...zone, ...names, positions, gaps, missedOffsets, errorRows, lastError }
+      return { rows, problem, progress }
     } catch (error) {
       if (sent.batches > 0) this.#noteCrash(error, sent)
       throw error

@@ -192,7 +192,9 @@ export class TableWriter {
     if (this.#lifetime.isOver) throw closed()
     const [columns, before] = [columnsOf(metadata), progressOf(metadata)]
     const level = { isUpgraded: this.#deps.isUpgraded(), hasRefinedColumns: this.#deps.hasRefinedColumns() }
-    const begin = { columns, ...level, plain: await this.#plainSchema(), timeZone: this.#deps.settings().timeZone }
+    const plain = await this.#plainSchema()
+    const { timeZone } = this.#deps.settings()
+    const begin = { columns, ...level, plain, timeZone, correctsNames: !before.hasCorrectedNames }
     const { rows, progress, problem } = await this.#copier.copy(turns, begin, before)
     this.#lag = this.#lagOf(sources, before)
     if (JSON.stringify(progress) === JSON.stringify(before)) return { problem }

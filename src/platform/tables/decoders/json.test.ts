@@ -171,12 +171,31 @@ describe('a JSON property whose name needs no change', () => {
   })
 
   it('does not take an existing column from its look-alike', async () => {
-    const table = earlierTable()
-    const record = register(table)(value)
+    const table = newestTable()
+    await table.commit(table.register('JSON', object({ 'user.id': string }))('{"user.id":"first"}'))
+    await table.commit(register(table)('{"user.id":"dotted","user_id":"exact"}'))
+    assert.deepEqual(await table.present(), [{ user_id: 'first' }, { user_id: 'dotted', user_id_2: 'exact' }])
+  })
+
+  it('gets its name back in a table of release 0.8.0, also in earlier rows and within a list', async () => {
+    const table = newestTable()
+    // One field after the other gets the names that release 0.8.0 gave them all at once.
+    const all = [...names, '_type', 'e-mail']
+    const framings = all.map((_, at) => {
+      const fields = Object.fromEntries(all.slice(0, at + 1).map(name => [name, string]))
+      return table.register('JSON', object({ ...fields, list: arrayOf(object(fields)) }))
+    })
+    const values = Object.fromEntries(all.map(name => [name, name]))
+    const record = framings.at(-1)!(JSON.stringify({ ...values, list: [values] }))
+    await table.commit(...framings.map(framed => framed('{}')), record)
+    assert.equal((await table.present()).at(-1)?.['user_id'], 'user.id')
+
+    table.options = { ...table.options, correctsNames: true }
     await table.commit(record)
-    raiseLevel(table)
     await table.commit(record)
-    const row = { user_id: 'user.id', user_id_2: 'user_id', id: 'id', ID_2: 'ID', ID_2_2: 'ID_2' }
-    assert.deepEqual(await table.present(), [row, row])
+    const named = { user_id_2: 'user.id', user_id: 'user_id', id: 'id', ID_3: 'ID', ID_2: 'ID_2', e_mail: 'e-mail' }
+    const row = { ...named, list: [{ ...named, _type: '_type' }] }
+    assert.deepEqual((await table.present()).slice(-3), [row, row, row])
+    assert.match(table.described, /_type string, .*_type_2 string, e_mail string$/)
   })
 })
