@@ -1,7 +1,7 @@
 /** The job queues that `queue.ts` compares. Each has its server in a process of its own, and its client in this one. */
 import { execFileSync } from 'node:child_process'
 import { type EventEmitter, once } from 'node:events'
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -35,13 +35,6 @@ export interface JobWorker extends AsyncDisposable {
 const name = 'jobs'
 const packages = { bullmq: '6.9.0', ioredis: '6.2.0' }
 
-/** The options of a worker that waits for a sync of each job. Releases up to 0.4.0 always do, and refuse the option. */
-export function unshared(checkout: string): { sharedSyncs?: boolean } {
-  const worker = ['clients/queue', 'client'].map(folder => join(checkout, 'src', folder, 'worker.ts')).find(existsSync)
-  const hasOption = readFileSync(worker as string, 'utf8').includes('sharedSyncs')
-  return hasOption ? { sharedSyncs: false } : {}
-}
-
 /** `checkout` has another version of the broker and the client. */
 export async function startTidelog(folder: string, checkout?: string): Promise<JobQueue> {
   const program = join(checkout ?? root, 'bin', 'tidelog')
@@ -63,7 +56,7 @@ export async function startTidelog(folder: string, checkout?: string): Promise<J
             handle(value)
             if (++handled === count) void worker.stop()
           },
-          { concurrency, ...(syncsEach && unshared(checkout ?? root)) },
+          { concurrency, ...(syncsEach && { sharedSyncs: false }) },
         )
         return worker.done
       },
