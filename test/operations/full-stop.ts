@@ -5,12 +5,13 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { assertHolds, goOn, recorded } from '../released/cluster-checks.ts'
-import { samples } from '../released/cluster-contents.ts'
+import type { Sample } from '../released/cluster-contents.ts'
 import { releasesWith } from '../released/releases.ts'
 import { tempDir } from '../support/temp-dir.ts'
 
-for (const sample of samples)
-  describe(`after a full stop, the sample \`${sample}\``, { concurrency: 2 }, () => {
+/** Each sample has a test file of its own, because a file has a time limit. */
+export function describeFullStop(sample: Sample): void {
+  describe(`after a full stop, the sample \`${sample}\``, () => {
     for (const release of releasesWith(sample))
       it(`of release ${release} has all its data without node 3, and keeps working when that returns`, async () => {
         const { contents, unpacked } = recorded(release, sample)
@@ -23,3 +24,4 @@ for (const sample of samples)
         await goOn(cluster, contents)
       })
   })
+}
