@@ -3,7 +3,6 @@
  *
  *     node bench/access.ts [--rules N]
  */
-import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
 import { AclAuthorizer } from '../src/broker/access/acl-authorizer.ts'
 import { type Access, accessRules, allowAll } from '../src/broker/access/api-permissions.ts'
@@ -34,7 +33,6 @@ for (let i = 0; i < rules; i++) {
 const store = new SecurityStore(
   () => state,
   () => Promise.reject(new Error('nothing is changed')),
-  () => assert.fail('nothing is changed'),
 )
 const acls = new AclAuthorizer(store, { hasAuthorizer: false, superUsers: new Set(), isOpenWithoutRules: false })
 /** Those of one user. */

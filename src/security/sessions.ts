@@ -122,9 +122,7 @@ export class SessionTable {
     for (const entry of entries) {
       const known = this.#rows.get(entry.id)?.entry
       if (known?.principal === null || this.#hasExpired(entry)) continue
-      if (known === undefined || entry.principal === null) this.#put(entry)
-      // Take only the time, because a node of release 0.7.0 passes a session on without its display name.
-      else if (entry.usedAtMs > known.usedAtMs) this.#put({ ...known, usedAtMs: entry.usedAtMs })
+      if (known === undefined || entry.principal === null || entry.usedAtMs > known.usedAtMs) this.#put(entry)
     }
     if (this.#changes > before) this.trim()
   }

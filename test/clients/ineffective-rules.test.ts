@@ -1,7 +1,6 @@
 /** An ACL or a new password takes effect, or our tools say that it does not. */
 import assert from 'node:assert/strict'
 import { after, it } from 'node:test'
-import type { NodeId } from '../../src/base/ids.ts'
 import { startBroker } from '../../src/embed/broker.ts'
 import { type Acl, operations, patternTypes, permissions, resourceTypes } from '../../src/security/acl.ts'
 import { saltPassword } from '../../src/security/scram.ts'
@@ -120,7 +119,6 @@ it('`user rm`, `user add` and `apply` report the ACLs that already exist for the
 
 it('after the password of one SCRAM mechanism changes, HTTP accepts only the new password', async () => {
   await broker.addUser('ada', 'leaked')
-  const levelBefore = broker.engine.node.metadata.featureLevel
   await using client = await KafkaClient.connect(portOf(broker.bootstrap))
   await client.call(apis.saslHandshake, 1, { mechanism: 'PLAIN' })
   await client.call(apis.saslAuthenticate, 1, { authBytes: Buffer.from('\0admin\0secret') })
@@ -135,7 +133,6 @@ it('after the password of one SCRAM mechanism changes, HTTP accepts only the new
   assert.deepEqual(await logins(), [200, 401])
   await client.call(apis.alterUserScramCredentials, 0, { deletions: [], upsertions })
   assert.deepEqual(await logins(), [401, 200])
-  assert.deepEqual([levelBefore, broker.engine.node.metadata.featureLevel], [7, 16])
   assert.match(await cli.text(['user', 'ls']), /ada +SCRAM-SHA-256 \(earlier password\), SCRAM-SHA-512\n/)
   assert.equal((await http('users?q=ada')).json.users[0].earlierPassword, 'SCRAM-SHA-256')
 
@@ -186,19 +183,4 @@ it('a subnet ACL stored by an earlier release takes effect once it is added agai
   assert.deepEqual(stored('host'), ['*', '127.0.0.0/8'])
   await store()
   await broker.removeUser('a')
-})
-
-it('`apply --dry-run` refuses an ACL for a subnet while a node runs a release without subnets', async () => {
-  await using mixed = await startBroker({ users: { admin: 'secret' } })
-  const { nodes } = mixed.engine.node.metadata
-  nodes.set(2 as NodeId, { ...nodes.get(1 as NodeId)!, featureLevel: 16, isUp: false })
-  const apply = (host: string) =>
-    new Cli(mixed.bootstrap, { TIDELOG_CLIENT_USER: 'admin:secret' }).run(
-      ['apply', '-', '--dry-run'],
-      `acls:\n  - { user: a, operations: [read], topic: t, host: ${host} }`,
-    )
-  const [subnet, address] = [await apply('10.1.0.0/16'), await apply('10.1.0.1')]
-  nodes.delete(2 as NodeId)
-  assert.deepEqual([subnet.code, address.code], [1, 0], subnet.stderr + address.stderr)
-  assert.match(subnet.stderr, /2.*ACL for 10.1.0.0\/16: .*node 2 runs an earlier release/)
 })

@@ -97,7 +97,6 @@ it('a placeholder that was stored as a password stops working, and health notes 
   }
   {
     await using broker = await start('')
-    await broker.logs(/took the text of a placeholder .*: ops; that text no longer works/)
     await broker.logs(/no password works for ops/)
     assert.match((await run(broker, placeholder, 'topic', 'ls')).stderr, /Authentication failed/)
     await broker.stop()

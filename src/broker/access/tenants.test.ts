@@ -293,7 +293,6 @@ test('adding a tenant is refused if an existing group or super user already has 
   assert.match(await changeTenant(node, 'add', 'acme'), /the group acme\.group .*--adopt/)
   assert.match(await changeTenant(node, 'add', 'ops'), /super\.users names User:ops\/eve/)
   assert.match(await changeTenant(node, 'add', 'Acme'), /lowercase/)
-  assert.ok(node.storage.metadata.current!.featureLevel < 13)
   assert.equal(await changeTenant(node, 'add', 'acme', {}, true), 'NONE')
 })
 

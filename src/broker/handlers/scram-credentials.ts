@@ -4,10 +4,8 @@
  * changes only the tenant's users.
  */
 
-import { namedSuperUsers, passwordOrder } from '../../base/feature-levels.ts'
 import { mechanismsByNumber, type User } from '../../cluster/security-state.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
-import type { Feature } from '../../engine/api/features.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { principalOf } from '../../security/principal.ts'
 import { credentialOf, iterationsMax, iterationsMin, keyLengthOf } from '../../security/scram.ts'
@@ -100,11 +98,7 @@ export const alterUserScramCredentials = handler({
       const keeping = await keptCredential(deps.storage, user, removals, upsertions)
       if (keeping !== null && 'errorCode' in keeping) return keeping
       const { security } = deps.storage
-      const hasNamedSuperUsers =
-        credentials.length > 0 &&
-        deps.configs.settings.access.namesSuperUsers === true &&
-        (await preventsPromotion(deps.storage, user))
-      if (typeof hasNamedSuperUsers === 'object') return hasNamedSuperUsers
+      const hasNamedSuperUsers = credentials.length > 0 && deps.configs.settings.access.namesSuperUsers === true
       const before = security.state.users.get(user)
       const mayBePromoted = before === undefined && credentials.length > 0 && !hasNamedSuperUsers
       // If the outcome is unknown, the user may not exist yet.
@@ -145,12 +139,7 @@ type Upsertion = AlterUserScramCredentialsRequest['upsertions'][number]
 
 type Mechanisms = readonly { readonly mechanism: number }[]
 
-const orderedPasswords: Feature = { level: passwordOrder, name: 'Changes of one SCRAM credential' }
-
-/**
- * Returns a warning for the log if a request sets one mechanism, as Kafka's tools do, and the other keeps its password.
- * It then also raises the feature level, so that the metadata stores which password is newer.
- */
+/** Returns a warning for the log if a request sets one mechanism, as Kafka's tools do, and the other keeps its password. */
 async function keptCredential(
   storage: Storage,
   user: string,
@@ -161,24 +150,7 @@ async function keptCredential(
   if (!(await storage.catchUp())) return refusal('REQUEST_TIMED_OUT', 'The controller did not respond; try again.')
   const [, kept] = [...mechanismsByNumber].find(([number]) => number !== upsertions[0]?.mechanism) ?? []
   if (kept === undefined || storage.security.state.users.get(user)?.credentials[kept] === undefined) return null
-  const refused = await storage.features.requireLevel(orderedPasswords)
-  if (refused?.error === 'COORDINATOR_NOT_AVAILABLE') return refusal('REQUEST_TIMED_OUT', refused.message)
-  return { event: 'password kept', user, mechanism: kept, isForAll: refused !== null && kept === 'SCRAM-SHA-256' }
-}
-
-export const ordinaryFirstUsers: Feature = { level: namedSuperUsers, name: 'First users that are no super users' }
-
-/**
- * Whether the command must say that the configs name the super users. The feature level is raised only for a user that
- * would be promoted otherwise. While that is impossible, the user is refused.
- */
-async function preventsPromotion(storage: Storage, user: string): Promise<boolean | Result> {
-  if (storage.features.has(ordinaryFirstUsers)) return true
-  if (!(await storage.catchUp())) return refusal('REQUEST_TIMED_OUT', 'The controller did not respond; try again.')
-  if (!storage.security.state.wouldBeFirst(user)) return false
-  const refused = await storage.features.requireLevel(ordinaryFirstUsers)
-  if (refused === null) return true
-  return refusal(refused.error === 'UNSUPPORTED_VERSION' ? refused.error : 'REQUEST_TIMED_OUT', refused.message)
+  return { event: 'password kept', user, mechanism: kept }
 }
 
 function eventOf(user: string, before: User | undefined, removals: Mechanisms, upsertions: Mechanisms): AuditEvent {

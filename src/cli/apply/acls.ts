@@ -40,14 +40,12 @@ export async function planAcls(
   // An ACL whose subnet an earlier release stored takes effect when it is added again.
   for (const key of known?.ignoredSubnets ?? []) stored.delete(key)
   for (const key of stored) missing.delete(key)
-  const subnet = [...missing.values()].find(({ acl }) => subnetOf(acl.host) !== null)
-  if (subnet && known?.subnetRefusal) plan.awaitUpgrade(subnet.line, `ACL for ${subnet.acl.host}`, known.subnetRefusal)
   const isOpen = missing.size > 0 && (await mayBeOpenWithoutAcls(cluster))
   const changeOf = ({ line, acl }: WantedAcl): Change => {
     const row = rowOf(acl)
     const closes = isOpen && !existing.some(other => covers(other, acl))
     const from = acl.host === everywhere ? '' : ` from ${acl.host}`
-    const warning = aclWarning(acl, known && { ...known, ignoresSubnet: () => !known.matchesSubnets })
+    const warning = aclWarning(acl, known && { ...known, ignoresSubnet: () => false })
     const detail = `${row.permission} ${row.operation} on ${resourceText(row)}${from}${closes ? ', which may be open to all so far' : ''}${warning === null ? '' : ` (warning: ${warning})`}`
     const needs = closes || acl.permission === permissions.DENY ? 'less-access' : null
     return { line, action: 'create', kind: 'acl', name: acl.principal, detail, needs }

@@ -2,7 +2,7 @@
 
 import { exitCodes } from '../../base/errors.ts'
 import type { ClusterConnection } from '../client/connection.ts'
-import { CliError, failureOf, kafkaErrorName, refusalOf } from '../terminal/failure.ts'
+import { CliError, failureOf, kafkaErrorName } from '../terminal/failure.ts'
 import type { Risk } from './risks.ts'
 
 export interface Problem {
@@ -35,12 +35,6 @@ export class Plan {
   readonly problems: Problem[] = []
   /** Changes that the cluster refuses. It may accept them after an upgrade, so they still tell what needs `--allow`. */
   readonly refused: Change[] = []
-
-  /** Records that the cluster would refuse the line until all nodes are upgraded, for the reason that it gave. */
-  awaitUpgrade(line: number, what: string, reason: string): void {
-    const { message, exitCode } = refusalOf(what, 'UNSUPPORTED_VERSION', reason)
-    this.problems.push({ line, message, exitCode })
-  }
 
   /** Records a refusal as a problem of that line. Throws if the cluster could not answer. */
   async check(line: number, what: string, ask: () => Promise<unknown>): Promise<void> {

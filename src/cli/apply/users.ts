@@ -46,8 +46,6 @@ export async function planUsers(
     const sasl = { mechanism: mechanismFor(mechanisms), username: name, password }
     const isFirst = existing.size === 0 && user === wanted[0]
     const isFirstOfTenant = !isFirst && emptyTenants.delete(prefixOfUser(name))
-    if ((isFirst || isFirstOfTenant) && told?.firstUserRefusal)
-      plan.awaitUpgrade(line, `user ${name}`, told.firstUserRefusal)
     const isSuper = isFirstUserSuper(told, name)
     const endsConnection = (isFirst && isSuper) || name === kafkaSecurity().sasl?.username
     const run = async (cluster: ClusterConnection) => {

@@ -29,11 +29,8 @@ export type BrokerEvent =
       readonly partitions: number
       readonly offsets: string
     } & Amount)
-  /**
-   * A user got a password for one mechanism, and `mechanism` kept its own. With `isForAll`, HTTP and PLAIN still take
-   * the kept one, because some nodes run an earlier release.
-   */
-  | { readonly event: 'password kept'; readonly user: string; readonly mechanism: string; readonly isForAll: boolean }
+  /** A user got a password for one mechanism, and `mechanism` kept its own. */
+  | { readonly event: 'password kept'; readonly user: string; readonly mechanism: string; readonly isForAll?: false }
   /** A client created the first user of the cluster or of a tenant, which became a super user. */
   | { readonly event: 'user promoted'; readonly user: string }
   | { readonly event: 'group'; readonly group: string; readonly news: GroupNews }

@@ -62,7 +62,7 @@ test('changing a password for only one SCRAM mechanism is logged, and all nodes 
   }
   assert.deepEqual(
     events.filter(({ event }) => event === 'password kept'),
-    [{ event: 'password kept', user: 'ada', mechanism: 'SCRAM-SHA-256', isForAll: false }],
+    [{ event: 'password kept', user: 'ada', mechanism: 'SCRAM-SHA-256' }],
   )
   for (const id of [1, 2, 3]) {
     const { engine } = cluster.node(id)

@@ -1,26 +1,20 @@
 /** Reads and changes users, ACLs, quotas and tenants for the handlers. They are metadata, so they are the same on every node. */
-import { subnetAcls } from '../../base/feature-levels.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { SecurityCommand, SecurityState } from '../../cluster/security-state.ts'
 import type { Acl } from '../../security/acl.ts'
 import { subnetOf } from '../../security/addresses.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { ChangeOutcome } from './change-outcome.ts'
-import type { Feature, Features } from './features.ts'
-
-export const subnets: Feature = { level: subnetAcls, name: 'ACLs for subnets' }
 
 export class SecurityStore {
   readonly #state: () => SecurityState
   readonly #propose: (command: SecurityCommand) => Promise<Outcome>
-  readonly #features: () => Features
 
   constructor(
     state: () => SecurityState,
     propose: (command: SecurityCommand) => Promise<Outcome>,
-    features: () => Features,
+    _features?: unknown,
   ) {
-    this.#features = features
     this.#state = state
     this.#propose = propose
   }
@@ -35,11 +29,10 @@ export class SecurityStore {
     return changeOutcomeOf(await this.#propose(command))
   }
 
-  /** Like `change`. If an addition names a subnet, it first raises the feature level, or else changes nothing. */
-  async changeAcls(removals: readonly Acl[], additions: readonly Acl[]): Promise<ChangeOutcome> {
+  /** Like `change`. The subnets among the additions match clients. */
+  changeAcls(removals: readonly Acl[], additions: readonly Acl[]): Promise<ChangeOutcome> {
     const matchesSubnets = additions.some(({ host }) => subnetOf(host) !== null)
-    const refusal = matchesSubnets ? await this.#features().requireLevel(subnets) : null
-    return refusal ?? this.change({ do: 'changeAcls', removals, additions, matchesSubnets })
+    return this.change({ do: 'changeAcls', removals, additions, matchesSubnets })
   }
 }
 

@@ -19,7 +19,6 @@ async function startWith(error: Error): Promise<string[]> {
   const store = new SecurityStore(
     () => security,
     () => Promise.reject(error),
-    () => assert.fail('no feature level is needed'),
   )
   const { settings } = checkOptions({ users: { admin: 'a long password' } })
   const warnings: string[] = []
@@ -59,5 +58,4 @@ const storeOf = (state: SecurityState) =>
   new SecurityStore(
     () => state,
     async command => state.change(command, newestFeatureLevel),
-    () => assert.fail('no feature level is needed'),
   )

@@ -245,17 +245,13 @@ async function putJaasUsers(
 ): Promise<boolean> {
   if (jaasUsers === undefined) return true
   const credentials = []
-  const withPlaceholder = []
-  for (const { name, password, placeholder } of jaasUsers) {
-    const stored = store.state.users.get(name)
-    if (await hasPassword(stored, password)) continue
-    credentials.push(...(await credentialsOf(name, password)))
-    if (placeholder !== undefined && (await hasPassword(stored, placeholder))) withPlaceholder.push(name)
-  }
+  for (const { name, password } of jaasUsers)
+    if (!(await hasPassword(store.state.users.get(name), password)))
+      credentials.push(...(await credentialsOf(name, password)))
   if (credentials.length > 0) {
     const { error, message } = await putAtStart(store, credentials, { isFirst: false, isOfJaasFile }, log)
-    // Another node has created other users, or runs an earlier release.
-    if (isOfJaasFile && (error === 'DUPLICATE_RESOURCE' || error === 'UNSUPPORTED_VERSION')) return false
+    // Another node has created other users.
+    if (isOfJaasFile && error === 'DUPLICATE_RESOURCE') return false
     if (error !== 'NONE')
       throw new TidelogError('REFUSED', `the users of sasl.jaas.config cannot be created: ${message}`)
   }
@@ -263,11 +259,6 @@ async function putJaasUsers(
     const shown = `${names.slice(0, namesShownMax).join(', ')}${names.length > namesShownMax ? ' …' : ''}`
     if (names.length > 0) log.warn({ component: 'security' }, `${what}: ${shown}; ${remedy}`)
   }
-  warn(
-    'an earlier release took the text of a placeholder in the JAAS file for the password of these users',
-    withPlaceholder,
-    "that text no longer works, and clients need the property's value",
-  )
   // Unlike in Kafka, removing a user from the config does not delete the user.
   const listed = new Set(jaasUsers.map(({ name }) => name))
   const stored = [...store.state.users].filter(

@@ -9,8 +9,6 @@ import type { GivenSetting } from './given-setting.ts'
 export interface FirstUser {
   readonly name: string
   readonly password: string
-  /** The password as a JAAS file has it, if properties were expanded in it. Release 0.8.0 stored this text. */
-  readonly placeholder?: string
 }
 
 export function readFirstUser(

@@ -58,7 +58,7 @@ export function readJaasUsers(
       const { name, password } = user
       if ((byName.get(name) ?? user).password !== password)
         errors.push(`${line.place}: the user ${name} has two different passwords, and can have only one here.`)
-      byName.set(name, { ...byName.get(name), ...user })
+      byName.set(name, user)
       listenersOf.set(name, new Set([...(listenersOf.get(name) ?? []), ...its]))
     }
   }
@@ -96,11 +96,9 @@ function usersIn({ text, place, expand = value => value }: JaasSetting, errors: 
       errors.push(`${place}: only PlainLoginModule, ScramLoginModule and OAuthBearerLoginModule are supported.`)
       return []
     }
-    const users = [...options].flatMap(([key, placeholder]) => {
-      if (!key.startsWith('user_')) return []
-      const password = expand(placeholder)
-      return { name: key.slice('user_'.length), password, ...(password !== placeholder && { placeholder }) }
-    })
+    const users = [...options].flatMap(([key, text]) =>
+      key.startsWith('user_') ? { name: key.slice('user_'.length), password: expand(text) } : [],
+    )
     if (users.some(user => user.name === '' || user.password === ''))
       errors.push(`${place}: a user's name and password must not be empty.`)
     const isOwn = (user: FirstUser) => Number(user.name === expand(options.get('username') ?? ''))

@@ -1,14 +1,10 @@
 /** Handles DescribePrincipals and DemoteUser. Any node serves them. A tenant's super user reaches only the tenant's users. */
-import { namedSuperUsers } from '../../base/feature-levels.ts'
 import { managedBy } from '../../broker/access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../../broker/access/api-permissions.ts'
-import { ordinaryFirstUsers } from '../../broker/handlers/scram-credentials.ts'
 import { auditDenial, audited } from '../../broker/request/audit.ts'
 import { internalHandler } from '../../broker/request/handler.ts'
 import { sharedListeners } from '../../cluster/shared-address.ts'
 import { readsGroups, userPrefixOf } from '../../config/token-settings.ts'
-import type { Feature } from '../../engine/api/features.ts'
-import { subnets } from '../../engine/api/security-store.ts'
 import { textOfAcl } from '../../security/acl.ts'
 import { principalOf, userOf } from '../../security/principal.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -42,7 +38,6 @@ export const describePrincipals = internalHandler(describePrincipalsApi, async (
   const { acls } = deps.storage.security.state
   const ignored = [...acls.all()].filter(acl => acls.ignoresSubnet(acl) && managed.whyNotAcl(acl) === null)
   const { namesSuperUsers = false } = settings.access
-  const refusalOf = (feature: Feature) => deps.storage.features.whyOutdated(feature)?.message ?? ''
   return {
     errorCode: kafkaErrors.NONE,
     readsGroups: readsGroups(settings),
@@ -55,12 +50,9 @@ export const describePrincipals = internalHandler(describePrincipalsApi, async (
     ignoredSubnets: ignored.map(textOfAcl),
     hasSharedListener: sharedListeners(deps.storage.nodes()).length > 0,
     namesSuperUsers,
-    subnetRefusal: refusalOf(subnets),
-    firstUserRefusal: namesSuperUsers ? refusalOf(ordinaryFirstUsers) : '',
   }
 })
 
-const feature: Feature = { level: namedSuperUsers, name: 'Demotions of super users' }
 const coded = (error: KafkaErrorName, errorMessage: string | null) => ({ errorCode: kafkaErrors[error], errorMessage })
 
 export const demoteUser = internalHandler(
@@ -83,14 +75,11 @@ export const demoteUser = internalHandler(
     if (superUsers.has(principalOf(user)))
       return coded('INVALID_REQUEST', 'super.users names this user; remove it there on every node first')
     if (!stored.isSuper) return coded('NONE', null)
-    // The level comes last, so that a request that is refused anyway does not prevent a downgrade.
     if (!hasNamedSuperUsers && storage.security.state.isLastSuperUser(user))
       return coded('INVALID_REQUEST', 'the last super user stays, unless authorizer.class.name and super.users are set')
     const command = { do: 'changeUsers', removals: [], credentials: [], isFirst: false } as const
-    const demote = () => storage.security.change({ ...command, hasNamedSuperUsers, demotions: [user] })
-    const { error, message } =
-      (await storage.features.requireLevel(feature)) ??
-      (await audited(context, demote(), [{ event: 'user demoted', user }]))
+    const demoting = storage.security.change({ ...command, hasNamedSuperUsers, demotions: [user] })
+    const { error, message } = await audited(context, demoting, [{ event: 'user demoted', user }])
     return coded(error, message)
   },
   () => ({ errorMessage: 'the request failed; the change may still be applied' }),

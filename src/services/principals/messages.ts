@@ -17,16 +17,16 @@ export const describePrincipalsApi = toolApi(
     users: array(string),
     superPrincipals: array(string),
     earlierPasswords: array(struct({ user: string, mechanism: string })),
-    /** False at release 0.7.0, which ignores every subnet. */
+    /** Always true. The command line of release 0.9.0 reads it. */
     matchesSubnets: tagged(0, 0, bool, false),
     /** The ACLs whose subnets an earlier release stored, as `textOfAcl` writes them. */
     ignoredSubnets: tagged(1, 0, array(string), []),
     hasSharedListener: tagged(2, 0, bool, false),
     /** Whether the node's configs name the super users, so that it promotes no first user. */
     namesSuperUsers: tagged(3, 0, bool, false),
-    /** Why an ACL for a subnet would be refused now. Empty if it would not, and at release 0.8.0. */
+    /** Always empty. */
     subnetRefusal: tagged(4, 0, string, ''),
-    /** Likewise for the first user of the cluster or of a tenant. */
+    /** Why the cluster's first user would be refused now. Empty if it would not. */
     firstUserRefusal: tagged(5, 0, string, ''),
   },
 )

@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { namedSuperUsers } from '../../base/feature-levels.ts'
-import type { NodeId } from '../../base/ids.ts'
 import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
 import { errorIn } from '../../broker/testing/test-broker.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
@@ -34,7 +32,6 @@ async function world(t: TestContext, set: Record<string, string>) {
     },
     logged: () => logged.filter(({ event }) => event === 'user promoted'),
     audited: () => recorded().flatMap(({ event, details }) => (/moted/.test(event) ? [[event, details]] : [])),
-    isAtLevel: () => engine.features.has({ level: namedSuperUsers, name: '' }),
   }
 }
 
@@ -46,9 +43,9 @@ test("with an authorizer and super.users, Kafka's API gives the first user no ri
 })
 
 test('with only super.users, the first user becomes a super user, and the log and the audit trail say so once', async t => {
-  const { add, mayListAcls, logged, audited, isAtLevel } = await world(t, superUsers)
+  const { add, mayListAcls, logged, audited } = await world(t, superUsers)
   for (const user of ['admin', 'admin', 'shop']) assert.equal(await add(user), 'NONE')
-  assert.deepEqual([await mayListAcls('admin'), await mayListAcls('shop'), isAtLevel()], [true, false, false])
+  assert.deepEqual([await mayListAcls('admin'), await mayListAcls('shop')], [true, false])
   assert.deepEqual(logged(), [{ event: 'user promoted', user: 'admin' }])
   assert.deepEqual(audited(), [['user promoted', { user: 'admin' }]])
 })
@@ -60,9 +57,9 @@ function addSuperUser({ engine }: Awaited<ReturnType<typeof world>>, user: strin
   return engine.security.change({ do: 'changeUsers', removals: [], credentials, isFirst: true })
 }
 
-test('an existing super user stays until an admin demotes it, and only that raises the feature level', async t => {
+test('an existing super user stays until an admin demotes it', async t => {
   const tested = await world(t, { ...authorizer, ...superUsers })
-  const { add, demote, mayListAcls, audited, isAtLevel } = tested
+  const { add, demote, mayListAcls, audited } = tested
   await addSuperUser(tested, 'mailer')
   for (const user of ['mailer', 'shop', 'root']) assert.equal(await add(user), 'NONE')
   assert.equal(await demote('mailer', { principal: 'User:shop' }), 'CLUSTER_AUTHORIZATION_FAILED')
@@ -70,24 +67,16 @@ test('an existing super user stays until an admin demotes it, and only that rais
     [await demote('nobody'), await demote('root'), await demote('shop')],
     ['RESOURCE_NOT_FOUND', 'INVALID_REQUEST', 'NONE'],
   )
-  assert.deepEqual([await mayListAcls('mailer'), isAtLevel()], [true, false])
+  assert.equal(await mayListAcls('mailer'), true)
   assert.equal(await demote('mailer'), 'NONE')
-  assert.deepEqual([await mayListAcls('mailer'), isAtLevel()], [false, true])
+  assert.equal(await mayListAcls('mailer'), false)
   assert.deepEqual(audited(), [['user demoted', { user: 'mailer' }]])
 })
 
 test('without an authorizer, the last super user cannot be demoted', async t => {
   const tested = await world(t, superUsers)
   await addSuperUser(tested, 'a')
-  assert.deepEqual([await tested.demote('a'), tested.isAtLevel()], ['INVALID_REQUEST', false])
+  assert.equal(await tested.demote('a'), 'INVALID_REQUEST')
   await addSuperUser(tested, 'b')
   assert.equal(await tested.demote('a'), 'NONE')
-})
-
-test('while a node runs an earlier release, a first user is refused instead of promoted, and so is a subnet', async t => {
-  const { add, ask, engine } = await world(t, { ...authorizer, ...superUsers })
-  const { nodes } = engine.node.metadata
-  nodes.set(3 as NodeId, { ...nodes.get(1 as NodeId)!, featureLevel: 16 })
-  assert.deepEqual([await add('mailer'), engine.security.state.users.size], ['UNSUPPORTED_VERSION', 0])
-  assert.match((await ask(describePrincipalsApi, 0, {}, root)).subnetRefusal, /node 3 runs an earlier release/)
 })

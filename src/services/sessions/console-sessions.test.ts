@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { jobs, queues } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import type { AskNode } from '../../engine/api/peer-api.ts'
@@ -17,7 +16,6 @@ class Nodes {
   readonly ids: NodeId[]
   readonly prng: Prng
   readonly requests: { readonly to: NodeId; readonly json: string }[] = []
-  readonly outdated = new Set<number>()
   cutOff: number | null = null
   lossRate = 0
   delayMsMax = 0
@@ -61,8 +59,7 @@ class Nodes {
       get isCutOff() {
         return nodes.cutOff === id
       },
-      nodes: () =>
-        this.ids.map(nodeId => ({ nodeId, isUp: true, featureLevel: this.outdated.has(nodeId) ? queues : jobs })),
+      nodes: () => this.ids.map(nodeId => ({ nodeId, isUp: true })),
     }
     const connected = () => (this.cutOff === id ? [] : this.ids.filter(other => other !== this.cutOff))
     const onFault = assert.ifError
@@ -112,20 +109,6 @@ describe("ending all of a user's console sessions", () => {
 })
 
 describe('a console session', () => {
-  it('keeps its display name when a node of an earlier release updates its last use', () => {
-    const clock = new ManualClock()
-    const table = new SessionTable(clock)
-    const entry = {
-      id: 'a',
-      principal: 'User:7',
-      keysHash: null,
-      expiresAtMs: clock.nowMs() + 9,
-      usedAtMs: clock.nowMs(),
-    }
-    table.merge([{ ...entry, displayName: 'Ada', usedAtMs: entry.usedAtMs - 1 }, entry])
-    assert.partialDeepStrictEqual(table.open(), [{ displayName: 'Ada', usedAtMs: entry.usedAtMs }])
-  })
-
   it('can be used only with its secret, which is never sent between nodes', async () => {
     const { begin, isOpen, end, requests } = new Nodes(2)
     const ada = await begin(1)
@@ -220,14 +203,6 @@ describe('a console session', () => {
     await nodes.clock.run(10_500)
     nodes.cutOff = null
     assert.equal(await nodes.isOpen(3, ada), false)
-  })
-
-  it('is not sent to a node of an earlier release', async () => {
-    const nodes = new Nodes(2)
-    nodes.outdated.add(2)
-    assert.ok(await nodes.end(1, await nodes.begin(1)))
-    await nodes.clock.run(2_000)
-    assert.deepEqual(nodes.requests, [])
   })
 })
 

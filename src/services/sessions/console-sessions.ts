@@ -3,7 +3,6 @@
  * each login and logout, and once a second while it knows of any session. Nothing is stored.
  */
 
-import { jobs } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { internalHandler } from '../../broker/request/handler.ts'
 import type { AskNode } from '../../engine/api/peer-api.ts'
@@ -24,7 +23,7 @@ import { exchangeSessionsApi, packed } from './messages.ts'
 
 export interface ConsoleSessionsDeps {
   readonly storage: Pick<Storage, 'nodeId' | 'isCutOff'> & {
-    nodes(): readonly Pick<ClusterNode, 'nodeId' | 'isUp' | 'featureLevel'>[]
+    nodes(): readonly Pick<ClusterNode, 'nodeId' | 'isUp'>[]
   }
   readonly clock: Clock
   readonly random: Random
@@ -150,11 +149,13 @@ export class ConsoleSessions {
     }),
   ]
 
-  /** The other nodes that are up, except those of earlier releases, which keep their sessions to themselves. */
+  /** The other nodes that are up. */
   #others(): NodeId[] {
     const { storage } = this.#deps
-    const others = storage.nodes().filter(({ nodeId, isUp }) => isUp && nodeId !== storage.nodeId)
-    return others.filter(({ featureLevel }) => featureLevel >= jobs).map(({ nodeId }) => nodeId)
+    return storage
+      .nodes()
+      .filter(({ nodeId, isUp }) => isUp && nodeId !== storage.nodeId)
+      .map(({ nodeId }) => nodeId)
   }
 
   #reachable(): NodeId[] {

@@ -26,10 +26,7 @@ const displayName = tagged(0, 0, string, '')
 
 const changes = {
   entries: array(struct({ ...entry, displayName })),
-  /**
-   * The sessions that have groups, in a tagged field that earlier releases skip. Those would otherwise pass a session
-   * on without its groups, and the groups' deny ACLs would not apply.
-   */
+  /** The sessions that have groups. They are not among `entries`. */
   withGroups: tagged(0, 0, array(struct({ ...entry, groups: array(string), displayName })), []),
 }
 

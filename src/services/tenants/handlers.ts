@@ -1,6 +1,5 @@
 /** Handles the requests of `tidelog tenant`. Any node serves them. */
 
-import { jobs } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { clusterAdvice } from '../../broker/access/acl-authorizer.ts'
 import { accessRules, clusterResource, permits } from '../../broker/access/api-permissions.ts'
@@ -8,7 +7,6 @@ import type { TenantTraffic } from '../../broker/access/tenant-traffic.ts'
 import { auditDenial, audited } from '../../broker/request/audit.ts'
 import { peerConnection, type RequestContext } from '../../broker/request/context.ts'
 import { type Handler, internalHandler } from '../../broker/request/handler.ts'
-import type { Feature } from '../../engine/api/features.ts'
 import { changeOutcomeOf } from '../../engine/api/security-store.ts'
 import { resourceTypes } from '../../security/acl.ts'
 import { listLimits, prefixOf, prefixOfPrincipal, prefixOfUser, type Tenant } from '../../security/tenants.ts'
@@ -19,7 +17,6 @@ import { changeTenantApi, describeTenantsApi } from './messages.ts'
 
 type Change = Body<typeof changeTenantApi.request>
 
-const feature: Feature = { level: jobs, name: 'Tenants' }
 const nodeMsMax = 1_500
 
 const coded = (error: KafkaErrorName, errorMessage: string | null) => ({ errorCode: kafkaErrors[error], errorMessage })
@@ -44,7 +41,6 @@ async function change(request: Change, context: RequestContext, overview: Broker
     return coded(rule.refusal, clusterAdvice(access, context.principal, 'that needs ALTER on the cluster'))
   if (!(await storage.catchUp())) return noMajority
   const command = { do: 'changeTenant', ...request } as const
-  // The level comes last, so that a request that is refused anyway does not prevent a downgrade.
   const refused = storage.security.state.whyNotTenant(command)
   if (refused !== null) return coded(changeOutcomeOf(refused).error, refused.message + topicLeft(request, context))
   const refusal = refuseBySettings(request, context) ?? (await refuseGroups(request, overview))
@@ -55,9 +51,7 @@ async function change(request: Change, context: RequestContext, overview: Broker
     tenant: request.name,
     limits: Object.fromEntries(request.limits.map(({ name, value }) => [name, value])),
   } as const
-  const { error, message } =
-    (await storage.features.requireLevel(feature)) ??
-    (await audited(context, storage.security.change(command), [event]))
+  const { error, message } = await audited(context, storage.security.change(command), [event])
   return coded(error, message)
 }
 
