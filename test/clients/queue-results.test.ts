@@ -99,7 +99,7 @@ for (const way of ['in the program', 'over HTTP']) {
         onError: error => void errors.push(codeOf(error)),
       })
       const largest = 'x'.repeat(16_382)
-      const results: Record<string, unknown> = { huge: '🌊'.repeat(3e6), bigint: 1n, nothing: undefined, largest }
+      const results: Record<string, unknown> = { huge: '🌊'.repeat(3e6), symbol: Symbol(), nothing: undefined, largest }
       const ids = Object.keys(results)
       await queue.add(ids.map(id => ({ id, value: id })))
       const worker = queue.work(({ value }) => ran.push(value) && results[value])

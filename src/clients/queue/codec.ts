@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { isUint8Array } from 'node:util/types'
 import { usageError } from '../shared/arguments.ts'
+import { jsonText, parseJson } from '../shared/json.ts'
 import { type Bytes, bufferOf, textOf } from './transport.ts'
 
 export interface Codec<T, Encoded = T> {
@@ -22,13 +23,13 @@ export interface ValueCodec<T> {
 const builtIn: Readonly<Record<string, ValueCodec<unknown>>> = {
   json: {
     encode(value) {
-      const text: string | undefined = isUint8Array(value) ? undefined : JSON.stringify(value)
+      const text = isUint8Array(value) ? undefined : jsonText(value)
       if (text !== undefined) return text
       const advice =
         value === undefined ? 'A job without data needs null' : "For bytes, open the queue with codec: 'bytes'"
       throw usageError(`The value of a job cannot be written as JSON. ${advice}.`)
     },
-    decode: bytes => JSON.parse(validText(bytes).replace(/^\ufeff/, '')),
+    decode: bytes => parseJson(validText(bytes).replace(/^\ufeff/, '')),
   },
   string: {
     encode(value) {

@@ -4,6 +4,7 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { FoundJob } from '../../wire/queue-operations.ts'
+import { parseJson } from '../shared/json.ts'
 import { CallLimiter, type QueueDeps, RetryBackoff, retrying } from './retries.ts'
 import type { UnfinishedState } from './transport.ts'
 
@@ -112,7 +113,7 @@ function resultOf(id: string, job: FoundJob | null): unknown {
   if (job.error !== null)
     throw new TidelogError('TOO_LARGE', `The job ${id} is completed, without its result: ${job.error}`)
   try {
-    return job.result === null ? undefined : JSON.parse(job.result)
+    return job.result === null ? undefined : parseJson(job.result)
   } catch (error) {
     throw new TidelogError(
       'CORRUPT',

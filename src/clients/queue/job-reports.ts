@@ -1,6 +1,7 @@
 /** A job's progress and result as JSON text, within the sizes that the broker keeps. */
 import { asError, TidelogError } from '../../base/errors.ts'
 import { usageError } from '../shared/arguments.ts'
+import { jsonText } from '../shared/json.ts'
 
 const progressBytesMax = 1_024
 const resultBytesMax = 16_384
@@ -19,7 +20,7 @@ export const resultText = (value: unknown) => reportOf('result', value, resultBy
 
 function reportOf(what: string, value: unknown, bytesMax: number): { text: string; error: TidelogError | null } {
   try {
-    const text: string | undefined = JSON.stringify(value)
+    const text = jsonText(value)
     if (text === undefined) throw new Error(`its type is ${typeof value}`)
     const bytes = Buffer.byteLength(text)
     if (bytes <= bytesMax) return { text, error: null }

@@ -2,6 +2,7 @@
 
 import { nameHeader } from '../../wire/queue-frames.ts'
 import type { FoundJob, ResultOf } from '../../wire/queue-operations.ts'
+import { parseJson } from '../shared/json.ts'
 import type { ValueCodec } from './codec.ts'
 import { type Added, contentFromJson, headersAsText, type JobState, textOf, type UnfinishedState } from './transport.ts'
 
@@ -81,7 +82,7 @@ export function summaryOf<T>(codec: ValueCodec<T>, state: JobState, job: ListedJ
 
 export function statusOf<T>(codec: ValueCodec<T>, id: string | null, job: FoundJob): JobStatus<T> {
   const content = job.record ?? { key: null, value: null, headers: [] }
-  const [progress, result] = [decoded(job.progress, JSON.parse), decoded(job.result, JSON.parse)]
+  const [progress, result] = [decoded(job.progress, parseJson), decoded(job.result, parseJson)]
   const { name = null, startedAtMs = null, endedAtMs } = job
   const history = endedAtMs !== undefined && { name, startedAtMs, endedAtMs }
   return { ...summaryOf(codec, job.state, { ...job, ...content }), id, progress, result, ...history }

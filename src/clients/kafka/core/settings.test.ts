@@ -82,7 +82,7 @@ it(
       [() => produce({ value: Promise.resolve(1) }), /is a promise/],
       [() => produce({ value: Buffer.from('a') }), /use codec: 'bytes'/],
       [() => produce({ value: () => {} }), /cannot be written as JSON/],
-      [() => produce({ value: 1n }), /BigInt/],
+      [() => produce({ value: { toJSON: () => assert.fail('no JSON') } }), /no JSON/],
       [() => produce({ value: circular }), /circular/],
       [() => open({ codec: 'bytes' }).produce({ value: {} as never }), /must be a string or a Uint8Array/],
       [() => produce({ value: 1, headers: 'a' }), /headers must be an object/],

@@ -34,6 +34,20 @@ describe('a record', () => {
   )
 
   it(
+    'keeps a 64-bit id in JSON, also for a schema and as a key',
+    rigged(one, async rig => {
+      const seen: unknown[] = []
+      const validate = (value: unknown) => ({ value: seen[seen.push(value) - 1] })
+      const schema: StandardSchema = { '~standard': { validate } }
+      const topic = rig.connect().topic('t', { schema, keyCodec: 'json' })
+      const id = 1790012345678901235n
+      await topic.produce({ key: id, value: { id } })
+      assert.deepEqual(await stored(rig), [[`${id}`, `{"id":${id}}`]])
+      assert.deepEqual([await pairsOf(topic), seen], [[[id, { id }]], [{ id }, { id }]])
+    }),
+  )
+
+  it(
     "keeps an empty value apart from a tombstone with the codecs 'string' and 'bytes'",
     rigged(one, async rig => {
       const kafka = rig.connect()

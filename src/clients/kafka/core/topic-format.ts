@@ -1,8 +1,9 @@
 /** A topic's codecs and schema: turns the program's records into bytes, and back. Null bypasses all of them. */
 import { isUtf8 } from 'node:buffer'
-import { TidelogError } from '../../../base/errors.ts'
+import type { TidelogError } from '../../../base/errors.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import { checkOptions, usageError, wholeNumber } from '../../shared/arguments.ts'
+import { jsonText, parseJson } from '../../shared/json.ts'
 import { KafkaError } from '../api/errors.ts'
 import type {
   Bytes,
@@ -37,7 +38,7 @@ const issuesMax = 5
 
 const optionOf = ({ isKey }: CodecContext<unknown>) => (isKey ? 'keyCodec' : 'codec')
 const partOf = ({ isKey }: CodecContext<unknown>) => (isKey ? 'key' : 'value')
-const invalid = (message: string, cause?: unknown) => new TidelogError('INVALID_RECORD', message, cause)
+const invalid = (message: string, cause?: unknown) => new KafkaError('INVALID_RECORD', message, { cause })
 
 function textOf(bytes: Buffer, context: CodecContext<Buffer>): string {
   const text = bytes.toString()
@@ -48,7 +49,7 @@ function textOf(bytes: Buffer, context: CodecContext<Buffer>): string {
 const builtIn = {
   json: {
     encode(value, context) {
-      const text: string | undefined = ArrayBuffer.isView(value) ? undefined : JSON.stringify(value)
+      const text = ArrayBuffer.isView(value) ? undefined : jsonText(value)
       if (text !== undefined) return text
       throw usageError(
         `The ${partOf(context)} cannot be written as JSON. For bytes, use ${optionOf(context)}: 'bytes'.`,
@@ -57,7 +58,7 @@ const builtIn = {
     decode(bytes, context) {
       try {
         const text = textOf(bytes, context)
-        return JSON.parse(text.charCodeAt(0) === 0xfeff ? text.slice(1) : text)
+        return parseJson(text.charCodeAt(0) === 0xfeff ? text.slice(1) : text)
       } catch (error) {
         const advice = `If no record of the topic is, choose another ${optionOf(context)}.`
         throw invalid(`The ${partOf(context)} is not JSON. ${advice}`, error)
@@ -151,7 +152,7 @@ export class TopicFormat {
     if (this.#schema === null) return encode()
     if (this.#values !== builtIn.json) return then(this.#validate(value), encode)
     const text = encode() as string
-    return then(this.#validate(JSON.parse(text)), () => text)
+    return then(this.#validate(parseJson(text)), () => text)
   }
 
   #decode({ offset, timestampMs, key, value, headers: list }: KafkaRecord, partition: number): Maybe<AnyRecord> {
