@@ -1,6 +1,7 @@
 /** Reads the offsets of groups, and the start offsets of share groups, from either cluster of a link. */
 import { forEachConcurrently } from '../base/concurrently.ts'
 import { apis } from '../wire/api-keys.ts'
+import { withoutIds } from '../wire/groups/offset-metadata.ts'
 import { listOffsetsTimes } from '../wire/messages/list-offsets.ts'
 import { slices } from './linked-topics.ts'
 import { nameOf, offsetsOf, topicsIn } from './partition-offsets.ts'
@@ -101,7 +102,7 @@ async function committedOffsets(
     for (const group of response.groups.length > 0 ? response.groups : [{ ...response, groupId }]) {
       const parts = group.topics.flatMap(({ name: topic, partitions }) => partitions.map(one => ({ topic, ...one })))
       const offsets = parts.map(({ topic, partitionIndex: partition, committedOffset: offset, metadata }) => {
-        return { topic, partition, offset, metadata: metadata ?? '' }
+        return { topic, partition, offset, metadata: withoutIds(metadata ?? '') }
       })
       found.set(group.groupId, firstError([group, ...parts]) ?? offsets)
     }

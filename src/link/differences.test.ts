@@ -119,6 +119,14 @@ describe('the linked copy of a consumer group', () => {
     assert.match((await follow(20)).join(), /^40,20,group g keeps its offsets .* ahead of the source's/)
   })
 
+  it("loses the ids of the source's topic, which would void it after a copy back to that cluster", async () => {
+    await using w = await world()
+    w.source.create('t')[0]?.write(['a', 'b'])
+    w.source.groups.set('g', { state: 'Empty', offsets: { t: [2] }, metadata: 'tidelog east topic-id' })
+    await catchUp(w.copier(), w.waiting)
+    assert.equal((await w.committed())?.metadata, 'tidelog')
+  })
+
   it('is not rewound while the group has members at the target', async () => {
     await using w = await world({ 'group.initial.rebalance.delay.ms': '0' })
     w.source.create('t')[0]?.write(['a', 'b'])

@@ -43,6 +43,7 @@ export class Group {
   hasSlowHandlers = true
   readonly #network: ClientNetwork
   readonly #topics: readonly string[]
+  readonly #namesById: ReadonlyMap<string | undefined, string>
   readonly #from: 'earliest' | 'latest'
   readonly #isStatic: boolean
   /** With a limit on their time, handlers may use up the attempts of any record. */
@@ -55,6 +56,7 @@ export class Group {
     this.#network = network
     this.name = name
     this.#topics = topics
+    this.#namesById = new Map(topics.map(topic => [cluster.metadata?.topicNamed(topic)?.id, topic]))
     this.#from = prng.chance(0.3) ? 'latest' : 'earliest'
     this.#isStatic = prng.chance(0.3)
     this.#timeoutMs = !isCalm && prng.chance(0.25) ? 500 : null
@@ -110,8 +112,9 @@ export class Group {
     const [group, slot] = connection.owner.split('.')
     if (group !== this.name) return
     const commit = decoded(apis.offsetCommit, exchange)
-    for (const { name: topic, partitions } of commit?.request.topics ?? []) {
-      const results = commit?.response.topics.find(({ name }) => name === topic)?.partitions
+    for (const { topicId, partitions } of commit?.request.topics ?? []) {
+      const topic = this.#namesById.get(topicId) as string
+      const results = commit?.response.topics.find(one => one.topicId === topicId)?.partitions
       for (const { partitionIndex: partition, committedOffset: offset } of partitions) {
         const isAccepted = results?.find(result => result.partitionIndex === partition)?.errorCode === 0
         cluster.count(`client: commits ${isAccepted ? 'accepted' : 'refused'}`)

@@ -45,7 +45,11 @@ export class Member {
   readonly #oracle: GroupOracle
   /** By assigned partition, the last offset that was finished in each lane since the assignment. */
   readonly #assigned = new Map<string, Map<string, number>>()
-  readonly #running = new Set<{ readonly record: Delivered; readonly signal: AbortSignal }>()
+  readonly #running = new Set<{
+    readonly record: Delivered
+    readonly signal: AbortSignal
+    readonly startedMs: number
+  }>()
   #isStopped = false
 
   constructor(network: ClientNetwork, name: string, plan: MemberPlan, oracle: GroupOracle) {
@@ -120,7 +124,14 @@ export class Member {
       this.process.broken('wrong hooks', `${names} are revoked while a handler runs whose signal is not aborted`)
   }
 
-  /** The client no longer waits for a handler whose signal it has aborted. */
+  /** The handlers that keep their slot and their key. Only `timeoutMs` gives one up. */
+  get #holding() {
+    const { timeoutMs = Number.POSITIVE_INFINITY } = this.#plan.options
+    const sinceMs = this.#cluster.scheduler.nowMs - timeoutMs + 1
+    return [...this.#running].filter(({ signal, startedMs }) => !signal.aborted || startedMs > sinceMs)
+  }
+
+  /** A rebalance or a stop no longer waits for a handler whose signal it has aborted. */
   get #active() {
     return [...this.#running].filter(({ signal }) => !signal.aborted)
   }
@@ -135,7 +146,7 @@ export class Member {
     process.note(`starts ${record.partition}`, record.offset, records.length)
     this.#checkStart(record, lanes)
     this.#oracle.started(records, scheduler.nowMs)
-    const running = { record, signal }
+    const running = { record, signal, startedMs: scheduler.nowMs }
     this.#running.add(running)
     // The compacted topic gets records faster than slow handlers could take them.
     const waitMs = record.partition.startsWith(tableTopic) ? 0 : this.#plan.drawMs()
@@ -165,7 +176,7 @@ export class Member {
 
   #checkStart({ partition, offset, lane }: Delivered, lanes: ReadonlyMap<string, number> | undefined): void {
     const broken = (kind: string, why: string) => this.process.broken(kind, `${partition}@${offset} starts ${why}`)
-    const active = this.#active
+    const active = this.#holding
     if (this.#isStopped) broken('handled without assignment', 'after the consumer has stopped')
     if (this.consumer.isPaused) broken('handled while paused', 'between pause and resume')
     if (lanes === undefined) broken('handled without assignment', 'while its partition is not assigned')

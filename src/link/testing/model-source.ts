@@ -66,6 +66,7 @@ export interface SourceTopic {
 }
 
 export interface SourceGroup {
+  readonly metadata?: string
   state: 'Empty' | 'Stable'
   readonly isShare?: boolean
   readonly configs?: Record<string, string>
@@ -224,7 +225,8 @@ export class ModelSource {
         topics: Object.entries(this.groups.get(groupId)?.offsets ?? {}).map(([name, offsets]) => ({
           name,
           partitions: offsets.map((committedOffset, partitionIndex) => {
-            return { partitionIndex, committedOffset, committedLeaderEpoch: 70, metadata: 'noted', errorCode: 0 }
+            const metadata = this.groups.get(groupId)?.metadata ?? 'noted'
+            return { partitionIndex, committedOffset, committedLeaderEpoch: 70, metadata, errorCode: 0 }
           }),
         })),
       })),

@@ -37,6 +37,15 @@ export class InvalidRecordError extends TidelogError {
   }
 }
 
+/**
+ * Also knows the error of another copy of the package, which a library may bring. The code alone is not enough: a
+ * handler's own `produce` or `read` may fail with it, which says nothing about the handler's record.
+ */
+export function isInvalidRecordError(error: unknown): boolean {
+  const thrown = Object(error)
+  return 'exitCode' in thrown && thrown.code === 'INVALID_RECORD' && !('brokerError' in thrown)
+}
+
 /** What became of one record of a failed call. An `unknown` record may be in the topic, or may still arrive there. */
 export type Outcome =
   | { readonly status: 'stored'; readonly partition: number; readonly offset: number }

@@ -380,7 +380,7 @@ export interface PartitionStatus extends TopicPartition {
   /** The first offset that has not been handled. */
   readonly offset: number | null
   readonly committed: number | null
-  /** How far `offset` was behind the partition's end at the last fetch. */
+  /** How far `offset` is behind the partition's end. Null if no broker has told the end for 10 s. */
   readonly lag: number | null
   /** When the last fetch succeeded, in milliseconds since 1970. */
   readonly fetchedAtMs: number | null

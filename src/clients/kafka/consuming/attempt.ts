@@ -1,7 +1,7 @@
 /** One attempt at a task: decodes its records, and calls the program's handler in their trace. */
 import type { Timer } from '../../../io/clock.ts'
 import { isTracing, runInSpan, runInTrace } from '../../shared/tracing.ts'
-import type { BatchHandler, Delivery, Handler, Transaction } from '../api/types.ts'
+import type { BatchHandler, Delivery, Handler, RecordPlace, Transaction } from '../api/types.ts'
 import type { AnyRecord } from '../core/topic-format.ts'
 import { mapInOrder } from '../core/waits.ts'
 import type { ConsumeSettings } from './options.ts'
@@ -21,12 +21,21 @@ export class RunningAttempt {
   /** It has outlasted its transaction. */
   isOverdue = false
   tx: Transaction | undefined
+  /** What the handler has returned, and when it was called, in monotonic time. */
+  result: unknown
+  startedMs: number
   /** Made on first use, because it costs more than all else that the client does for a record. */
   #controller: AbortController | null = null
 
-  constructor(work: PartitionWork, task: Task) {
+  constructor(work: PartitionWork, task: Task, nowMs: number) {
     this.work = work
     this.task = task
+    this.startedMs = nowMs
+  }
+
+  get place(): RecordPlace {
+    const { topic, partition } = this.work.cursor
+    return { topic, partition, offset: this.task.offset }
   }
 
   get signal(): AbortSignal {
@@ -103,7 +112,17 @@ class DeliveredRecord implements Delivery<unknown, unknown> {
   readonly value: unknown
   readonly headers: AnyRecord['headers']
   readonly attempt: number
+  declare readonly signal: AbortSignal
+  declare readonly tx?: Transaction
   readonly #running: RunningAttempt
+
+  /** Each record has this getter as its own property, so that `{ ...record }` copies the signal. */
+  static readonly #signal = {
+    enumerable: true,
+    get(this: DeliveredRecord) {
+      return this.#running.signal
+    },
+  }
 
   constructor(record: AnyRecord, running: RunningAttempt) {
     this.topic = record.topic
@@ -115,13 +134,7 @@ class DeliveredRecord implements Delivery<unknown, unknown> {
     this.headers = record.headers
     this.attempt = running.task.attempts
     this.#running = running
-  }
-
-  get signal(): AbortSignal {
-    return this.#running.signal
-  }
-
-  get tx(): Transaction | undefined {
-    return this.#running.tx
+    Object.defineProperty(this, 'signal', DeliveredRecord.#signal)
+    if (running.tx !== undefined) this.tx = running.tx
   }
 }

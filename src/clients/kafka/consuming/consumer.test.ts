@@ -5,7 +5,7 @@ import { operations, patternTypes, permissions, resourceTypes } from '../../../s
 import { apis } from '../../../wire/api-keys.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
 import type { Consumer } from '../api/types.ts'
-import { append, committed, cutOff, fill, member, never, range } from '../testing/consumers.ts'
+import { append, committed, cutOff, fill, member, never, range, untilAborted } from '../testing/consumers.ts'
 import { type Rig, rigged } from '../testing/rig.ts'
 
 const one = { topics: { t: 1 } }
@@ -81,7 +81,7 @@ describe('stop', () => {
     'does not wait for a join that the coordinator holds back, and leaves no member behind',
     rigged(two, async rig => {
       await fill(rig, 2, 1)
-      const slow = member(rig, { graceMs: 10_000 }, never)
+      const slow = member(rig, { graceMs: 10_000 }, untilAborted)
       await slow.joined()
       const { consumer } = member(rig)
       await rig.sleep(4000)

@@ -12,7 +12,6 @@ import type { Clock, Timer } from '../../../io/clock.ts'
 import { checkOptions, durationMs, usageError } from '../../shared/arguments.ts'
 import { KafkaError } from '../api/errors.ts'
 import type { Consumer, ConsumerStatus, TopicPartition } from '../api/types.ts'
-import type { Cluster } from '../connections/cluster.ts'
 import { Coordinator } from '../connections/coordinator.ts'
 import { checkedPosition } from '../core/arguments.ts'
 import { isPassing, messageOf, type Reporter, retrying } from '../core/failures.ts'
@@ -20,14 +19,13 @@ import { pause, unlessAborted, within } from '../core/waits.ts'
 import { ClassicMember } from '../groups/classic-member.ts'
 import type { Generation, GroupMember } from '../groups/generation.ts'
 import { HeartbeatMember } from '../groups/heartbeat-member.ts'
-import { commitEndsIfNew } from '../groups/latest-start.ts'
-import { committedOffsets } from '../groups/offsets.ts'
+import { commitStarts } from '../groups/latest-start.ts'
 import { Fetcher } from '../reading/fetcher.ts'
+import { openMsMax } from '../transactions/transactor.ts'
 import { Assignment, type AssignmentDeps } from './assignment.ts'
+import { LateHandlers } from './late-handlers.ts'
 
-export interface ConsumerDeps extends Omit<AssignmentDeps, 'fetcher' | 'isPaused' | 'ending'> {
-  readonly cluster: Cluster
-}
+export type ConsumerDeps = Omit<AssignmentDeps, 'fetcher' | 'lateHandlers' | 'isPaused' | 'ending'>
 
 /** How long the member keeps trying its last commit, and to leave the group. */
 const lastCommitMs = 8000
@@ -44,6 +42,7 @@ export class GroupConsumer implements Consumer {
   readonly #coordinator: Coordinator
   readonly #member: GroupMember
   readonly #fetcher: Fetcher
+  readonly #lateHandlers: LateHandlers
   /** The three moments of a stop: it begins, the handlers' time is over, and all time is over. */
   readonly #stopping = new AbortController()
   readonly #graceOver = new AbortController()
@@ -51,6 +50,8 @@ export class GroupConsumer implements Consumer {
   readonly #stopTimers: Timer[] = []
   #assignment: Assignment | null = null
   #failure: { readonly error: unknown } | null = null
+  /** With `from: 'latest'`, until the partitions without an offset have one, or are known to need none. */
+  #needsStarts: boolean
   #rewinds = 0
   #isPaused = false
   #isStopped = false
@@ -76,8 +77,15 @@ export class GroupConsumer implements Consumer {
     })
     this.#fetcher = new Fetcher(cluster, reporter, isolation, {
       onChange: cursor => this.#assignment?.onChange(cursor),
+      onMetadata: (topic, metadata) => this.#assignment?.onMetadata(topic, metadata),
       onError: error => isPassing(error) || this.#fail(error),
     })
+    const limitMs = Math.min(
+      settings.timeoutMs ?? forEver,
+      settings.transactional ? openMsMax(cluster.settings) : forEver,
+    )
+    this.#lateHandlers = new LateHandlers({ reporter, order: settings.order, limitMs, stopping: this.#stopping.signal })
+    this.#needsStarts = settings.from === 'latest'
     const release = cluster.host.keepAlive()
     const unsubscribe = signal && onAbort(signal, () => void this.stop())
     if (signal?.aborted) this.#stopping.abort()
@@ -145,12 +153,9 @@ export class GroupConsumer implements Consumer {
   }
 
   async #run(): Promise<void> {
-    const { cluster, settings, formats } = this.#deps
     const stopping = this.#stopping.signal
     try {
-      const deps = { cluster, coordinator: this.#coordinator, reporter: this.#reporter }
-      const commitEnds = () => commitEndsIfNew(deps, [...formats.keys()], settings.isolation)
-      if (settings.from === 'latest') await retrying(this.#reporter, stopping, commitEnds)
+      if (this.#needsStarts) await this.#commitStarts(stopping)
       while (!stopping.aborted) await this.#serve(await this.#member.join(stopping))
     } catch (error) {
       if (!stopping.aborted) this.#fail(error)
@@ -158,6 +163,7 @@ export class GroupConsumer implements Consumer {
       this.#coordinator.interrupt()
     }
     this.#fetcher.close()
+    this.#lateHandlers.close()
     // If this fails, the group waits for the session to end.
     await within(this.#clock, leaveMs, [this.#cutOff.signal], signal => this.#member.leave(signal)).catch(() => {})
     this.#coordinator.close()
@@ -166,6 +172,13 @@ export class GroupConsumer implements Consumer {
     if (this.#failure === null) return
     if (this.#reporter.listener !== undefined) this.#reporter.report(this.#failure.error)
     throw this.#failure.error
+  }
+
+  async #commitStarts(signal: AbortSignal, generation?: Generation): Promise<void> {
+    const { cluster, reporter, formats, settings } = this.#deps
+    const { isolation } = settings
+    const deps = { cluster, reporter, isolation, coordinator: this.#coordinator, topics: [...formats.keys()] }
+    this.#needsStarts = !(await retrying(reporter, signal, () => commitStarts(deps, signal, generation)))
   }
 
   async #serve(generation: Generation): Promise<void> {
@@ -189,7 +202,14 @@ export class GroupConsumer implements Consumer {
     // An empty transaction ends the last one, also a predecessor's, whose offsets would keep the group's from being stable.
     const { transactor } = this.#deps
     if (transactor !== null) await retrying(this.#reporter, ending, () => transactor.run(() => {}, { signal: ending }))
-    const deps = { ...this.#deps, fetcher: this.#fetcher, isPaused: () => this.#isPaused, ending }
+    if (this.#needsStarts) await this.#commitStarts(ending, generation)
+    const deps = {
+      ...this.#deps,
+      fetcher: this.#fetcher,
+      lateHandlers: this.#lateHandlers,
+      isPaused: () => this.#isPaused,
+      ending,
+    }
     const assignment = new Assignment(deps, generation)
     await this.#take(assignment, generation.partitions, ending)
     while (this.#member.reassignment !== undefined) {
@@ -203,8 +223,7 @@ export class GroupConsumer implements Consumer {
   }
 
   async #take(assignment: Assignment, partitions: readonly TopicPartition[], ending: AbortSignal): Promise<void> {
-    const fetchOffsets = async () => (partitions.length === 0 ? [] : committedOffsets(this.#coordinator, partitions))
-    const works = assignment.add(partitions, await retrying(this.#reporter, ending, fetchOffsets))
+    const works = await assignment.add(partitions)
     this.#assignment = assignment
     const { onAssigned } = this.#deps.settings
     const call = async () => partitions.length > 0 && onAssigned?.(partitions, this)

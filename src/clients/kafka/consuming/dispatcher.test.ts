@@ -5,9 +5,21 @@ import { Prng } from '../../../base/prng.ts'
 import { apis } from '../../../wire/api-keys.ts'
 import { InvalidRecordError } from '../api/errors.ts'
 import type { BatchHandler, ConsumeBatchesOptions, TopicOptions } from '../api/types.ts'
-import { append, committed, errorLog, fill, generationOf, member, never, range, sorted } from '../testing/consumers.ts'
+import {
+  append,
+  commitsOf,
+  committed,
+  errorLog,
+  fill,
+  generationOf,
+  member,
+  never,
+  range,
+  sorted,
+} from '../testing/consumers.ts'
 import { type Rig, rigged } from '../testing/rig.ts'
 
+const otherCopy: typeof import('../api/errors.ts') = await import(`../api/errors.ts?${'copy'}`)
 const one = { topics: { t: 1 } }
 const keyed = (values: number[], keys: number) => values.map(value => ({ key: `k${value % keys}`, value: `${value}` }))
 
@@ -130,6 +142,43 @@ describe('concurrency and order', () => {
   }
 })
 
+describe("a handler's record", () => {
+  it(
+    'keeps its signal and its tx in a copy',
+    rigged({ topics: { t: 1, out: 1 } }, async rig => {
+      await append(rig, [7])
+      const kafka = rig.connect({ transactionalId: 'x' })
+      const signals: unknown[] = []
+      kafka.topic('t').consume(
+        record => {
+          const { signal, tx, value } = { ...record }
+          signals.push(signal, record.signal)
+          return tx.produce(kafka.topic('out'), { value })
+        },
+        { group: 'g', transactional: true },
+      )
+      await rig.sleep(1000)
+      assert.deepEqual([await rig.values('out'), signals[0] === signals[1]], [[7], true])
+    }),
+  )
+
+  for (const thrower of ['handler', 'codec']) {
+    it(
+      `is invalid if the ${thrower} throws the InvalidRecordError of another copy of the package`,
+      rigged({ topics: { t: 1, dead: 1 } }, async rig => {
+        await append(rig, [7])
+        const decode = () => {
+          throw new otherCopy.InvalidRecordError('The order is empty.')
+        }
+        const format = thrower === 'codec' ? { codec: { encode: String, decode } } : {}
+        member(rig, { deadLetters: 'dead', format }, decode)
+        await rig.sleep(1000)
+        assert.deepEqual(await rig.values('dead'), [7])
+      }),
+    )
+  }
+})
+
 describe('pause', () => {
   it(
     'a paused consumer starts no handler, keeps its partition, and goes on at resume()',
@@ -155,17 +204,19 @@ describe('pause', () => {
       await append(rig, range(0, 100))
       const { handled, has, consumer } = member(rig, {}, () => rig.sleep(100))
       await has(25)
+      await rig.sleep(50)
       consumer.pause()
       await rig.createTopic('other')
       member(rig, { topics: ['other'] })
       await rig.sleep(10_000)
       assert.equal(generationOf(rig), 2)
       await consumer.stop()
-      const commits = rig.network
-        .sent(apis.offsetCommit)
-        .flatMap(({ body }) => body.topics.filter(({ name }) => name === 't'))
+      const commits = commitsOf(rig).flatMap(({ body }) => body.topics)
       const offsets = commits.map(({ partitions }) => partitions[0]?.committedOffset)
-      assert.deepEqual([offsets, handled, await committed(rig)], [sorted(offsets), range(0, 26), [26]])
+      assert.deepEqual(
+        [offsets.at(-1), offsets, handled, await committed(rig)],
+        [26, sorted(offsets), range(0, 26), [26]],
+      )
     }),
   )
 })

@@ -3,14 +3,15 @@ import { backoffMs } from '../../../base/backoff.ts'
 import { TidelogError } from '../../../base/errors.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import { errorText } from '../../shared/error-text.ts'
-import { InvalidRecordError, KafkaError } from '../api/errors.ts'
-import type { RecordPlace, Transaction } from '../api/types.ts'
+import { isInvalidRecordError, KafkaError } from '../api/errors.ts'
+import type { Transaction } from '../api/types.ts'
 import { messageOf, placeText, type Reporter } from '../core/failures.ts'
 import type { EncodedRecord } from '../core/topic-format.ts'
 import { coalesced, isThenable, pause, sliceMs, within } from '../core/waits.ts'
 import type { OpenTransaction } from '../transactions/transaction.ts'
 import { type AnyHandler, RunningAttempt } from './attempt.ts'
 import type { ExactlyOnce } from './exactly-once.ts'
+import type { LateHandlers } from './late-handlers.ts'
 import type { ConsumeSettings } from './options.ts'
 import type { PartitionWork, Task } from './partition-work.ts'
 
@@ -19,6 +20,9 @@ export interface DispatcherDeps {
   readonly settings: ConsumeSettings
   readonly handler: AnyHandler
   readonly isPaused: () => boolean
+  /** False while the member's session is in doubt. Call `dispatch` when that has ended. */
+  readonly mayStart: () => boolean
+  readonly lateHandlers: LateHandlers
   /** Once it has aborted, only `drain` starts further handlers. */
   readonly ending: AbortSignal
   /** Resolves when the broker has confirmed the record. */
@@ -43,6 +47,8 @@ export class Dispatcher {
   readonly #handling = new Set<RunningAttempt>()
   /** The attempts to write a dead letter. They take no slot from the handlers. */
   readonly #writing = new Set<RunningAttempt>()
+  /** The tasks that wait for a late handler. */
+  readonly #held: { readonly work: PartitionWork; readonly task: Task }[] = []
   readonly #continueSoon: () => void
   #checkDrained: (() => void) | null = null
   #isDispatching = false
@@ -52,9 +58,17 @@ export class Dispatcher {
     const { host } = deps.reporter
     this.#deps = deps
     this.#continueSoon = coalesced(host, () => {
+      if (!deps.mayStart()) return
       this.#sliceEndMs = host.clock.monotonicMs() + sliceMs
       this.dispatch()
     })
+    deps.lateHandlers.onRelease = () => {
+      for (const { work, task } of this.#held.splice(0)) {
+        if (!task.isDone) work.retry(task)
+        this.#list(work)
+      }
+      this.dispatch()
+    }
   }
 
   start(works: readonly PartitionWork[]): void {
@@ -103,6 +117,7 @@ export class Dispatcher {
     }
     for (const attempt of [...this.#handling, ...this.#writing]) {
       if (attempt.work.state !== 'closed') continue
+      this.#deps.lateHandlers.add(attempt)
       this.#end(attempt)
       attempt.abort(reason)
     }
@@ -111,11 +126,12 @@ export class Dispatcher {
 
   dispatch(): void {
     if (this.#isDispatching) return
-    const { reporter, settings, isPaused, onIdle, ending } = this.#deps
+    const { reporter, settings, isPaused, onIdle, ending, lateHandlers } = this.#deps
     this.#isDispatching = true
-    while (this.#line.length > 0 && this.#handling.size < settings.concurrency && !isPaused()) {
+    while (this.#line.length > 0 && this.#handling.size + lateHandlers.size < settings.concurrency && !isPaused()) {
+      const nowMs = reporter.host.clock.monotonicMs()
       // Handlers that never wait for I/O would keep the heartbeats from running.
-      if (reporter.host.clock.monotonicMs() > this.#sliceEndMs) {
+      if (nowMs > this.#sliceEndMs) {
         this.#isDispatching = false
         this.#continueSoon()
         return
@@ -125,8 +141,13 @@ export class Dispatcher {
       const isRunning = work.state === 'running' && !ending.aborted
       if (!isRunning && work.state !== 'draining') continue
       const task = isRunning ? work.next() : work.nextInGap()
-      if (task !== null) this.#start(work, task)
-      else onIdle(work)
+      if (task === null) {
+        onIdle(work)
+        continue
+      }
+      this.#list(work)
+      if (lateHandlers.holds(work, task)) this.#held.push({ work, task })
+      else this.#start(new RunningAttempt(work, task, nowMs))
     }
     this.#isDispatching = false
     this.#checkDrained?.()
@@ -137,10 +158,9 @@ export class Dispatcher {
     work.isListed = true
   }
 
-  #start(work: PartitionWork, task: Task): void {
-    const { exactlyOnce, expose } = this.#deps
-    const attempt = new RunningAttempt(work, task)
-    this.#list(work)
+  #start(attempt: RunningAttempt): void {
+    const { reporter, exactlyOnce, expose } = this.#deps
+    const { work, task } = attempt
     work.running++
     if (task.dead !== null) {
       this.#writeDeadLetter(attempt, task.dead.error)
@@ -150,6 +170,7 @@ export class Dispatcher {
     task.attempts++
     try {
       const inTransaction = async (transaction: OpenTransaction) => {
+        attempt.startedMs = reporter.host.clock.monotonicMs()
         await this.#runHandler(attempt, expose(transaction))
         // The time of the transaction itself is not the handler's.
         attempt.timer?.cancel()
@@ -159,7 +180,7 @@ export class Dispatcher {
       else
         result.then(
           () => this.#onSuccess(attempt),
-          error => (attempt.isOutputAtFault ? this.#onWriteFailure(attempt, error) : this.#onFailure(attempt, error)),
+          error => this.#onRejection(attempt, error),
         )
     } catch (error) {
       this.#onFailure(attempt, error)
@@ -170,14 +191,22 @@ export class Dispatcher {
     const { reporter, settings, handler } = this.#deps
     if (settings.timeoutMs !== null) {
       attempt.timer = reporter.host.clock.setTimer(settings.timeoutMs, () => {
-        const place = placeOf(attempt)
+        const { place } = attempt
         const message = `The handler for ${placeText(place)} did not end within ${settings.timeoutMs} ms.`
         const error = new KafkaError('TIMED_OUT', message, place)
         attempt.abort(error)
         this.#onFailure(attempt, error)
       })
     }
-    return attempt.run(handler, settings, tx)
+    attempt.result = attempt.run(handler, settings, tx)
+    return attempt.result
+  }
+
+  #onRejection(attempt: RunningAttempt, error: unknown): void {
+    // A transaction that fails does not wait for its handler.
+    if (attempt.tx !== undefined && !attempt.isOver && !attempt.isOverdue) this.#deps.lateHandlers.add(attempt)
+    if (attempt.isOutputAtFault) this.#onWriteFailure(attempt, error as TidelogError)
+    else this.#onFailure(attempt, error)
   }
 
   /** Frees the attempt's slot. Returns whether its outcome counts. */
@@ -206,9 +235,8 @@ export class Dispatcher {
     const { work, task } = attempt
     const { reporter, settings } = this.#deps
     if (this.#end(attempt)) {
-      // A handler's own `produce` may fail with that code too, which says nothing about this record.
       const isInvalid = attempt.isDecoded
-        ? error instanceof InvalidRecordError
+        ? isInvalidRecordError(error)
         : error instanceof KafkaError && error.code === 'INVALID_RECORD'
       task.failingSinceMs ??= reporter.host.clock.nowMs()
       const isFinal = isInvalid || task.attempts >= settings.attempts
@@ -220,10 +248,7 @@ export class Dispatcher {
         task.dead = { error }
         work.retry(task)
       }
-      reporter.report(
-        isInvalid && !attempt.isDecoded && mustWait ? waiting(error as KafkaError) : error,
-        placeOf(attempt),
-      )
+      reporter.report(isInvalid && !attempt.isDecoded && mustWait ? waiting(error as KafkaError) : error, attempt.place)
     }
     this.dispatch()
   }
@@ -233,7 +258,7 @@ export class Dispatcher {
     const { reporter, settings } = this.#deps
     let waitMs = backoffMs(task.attempts - 1, backoffLimitsMs.first, backoffLimitsMs.max)
     try {
-      const chosen = settings.backoff?.({ ...placeOf(attempt), attempt: task.attempts }, error)
+      const chosen = settings.backoff?.({ ...attempt.place, attempt: task.attempts }, error)
       if (Number.isFinite(chosen)) waitMs = Math.max(chosen as number, 0)
     } catch (thrown) {
       reporter.report(thrown)
@@ -255,7 +280,7 @@ export class Dispatcher {
   #writeDeadLetter(attempt: RunningAttempt, cause: unknown): void {
     const { reporter, settings, produce, exactlyOnce } = this.#deps
     const { task } = attempt
-    const place = placeOf(attempt)
+    const { place } = attempt
     const { key, value, headers } = task.records[0] as KafkaRecord
     const facts = { ...place, group: settings.group, 'delivery.count': task.attempts, message: errorText(cause, false) }
     const letter: EncodedRecord = {
@@ -282,7 +307,7 @@ export class Dispatcher {
     const { task } = attempt
     const { reporter } = this.#deps
     if (this.#end(attempt)) {
-      const place = placeOf(attempt)
+      const { place } = attempt
       if (task.dead === null) task.attempts--
       task.failingSinceMs ??= reporter.host.clock.nowMs()
       this.#backOff(attempt, backoffMs(task.writeFailures++, 10 * backoffLimitsMs.first, backoffLimitsMs.max))
@@ -296,7 +321,3 @@ export class Dispatcher {
 
 const waiting = (error: KafkaError) =>
   new KafkaError(error.code, `${error.message} The record waits; to pass it, set deadLetters or skipFailed.`, error)
-
-function placeOf({ work: { cursor }, task }: RunningAttempt): RecordPlace {
-  return { topic: cursor.topic, partition: cursor.partition, offset: task.offset }
-}

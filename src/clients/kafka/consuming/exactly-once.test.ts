@@ -4,7 +4,18 @@ import { describe, it } from 'node:test'
 import { apis } from '../../../wire/api-keys.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
 import type { ConnectOptions, ConsumeOptions, Delivery, Transactional } from '../api/types.ts'
-import { append, collect, committed, cutOff, errorLog, fill, never, range, sorted } from '../testing/consumers.ts'
+import {
+  append,
+  collect,
+  committed,
+  cutOff,
+  errorLog,
+  fill,
+  never,
+  range,
+  sorted,
+  untilAborted,
+} from '../testing/consumers.ts'
 import type { Exchange } from '../testing/network.ts'
 import { type Rig, rigged } from '../testing/rig.ts'
 
@@ -456,7 +467,11 @@ for (const protocol of ['classic', 'consumer'] as const) {
       'a rebalance aborts the transaction of a handler that outlasts graceMs',
       rigged(several, async rig => {
         const values = await fill(rig, 4, 1)
-        const first = copier(rig, { protocol, graceMs: 1000 }, () => first.started.length === 1 && never())
+        const first = copier(
+          rig,
+          { protocol, graceMs: 1000 },
+          record => first.started.length === 1 && untilAborted(record),
+        )
         await rig.sleep(2000)
         const second = copier(rig, { id: 'b', protocol })
         assert.deepEqual(sorted(await outputAt(rig, 1, 1, 1, 1)), values)

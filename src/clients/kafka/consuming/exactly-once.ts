@@ -47,7 +47,7 @@ export class ExactlyOnce {
       const end = { offset: (task.records.at(-1) as KafkaRecord).offset + 1, epoch: work.cursor.taken.epoch }
       // After a seek in the handler, the position is the one that it asked for, once that is known.
       const { offset, epoch } = (task.isDone && work.cursor.start === null && work.position) || end
-      return [{ topic, partition, offset, epoch, work }]
+      return [{ topic, partition, offset, epoch, source: work.source, work }]
     }
     return this.#run(commits, attempt)
   }

@@ -7,6 +7,7 @@
 import type { Timer } from '../../../io/clock.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import type { Position } from '../api/types.ts'
+import type { TopicMetadata } from '../connections/cluster.ts'
 import type { TopicFormat } from '../core/topic-format.ts'
 import type { Cursor, EpochOffset } from '../reading/cursor.ts'
 import type { ConsumeSettings } from './options.ts'
@@ -44,6 +45,10 @@ export class PartitionWork {
   readonly format: TopicFormat
   /** It waits for `onAssigned`, and drains when the member gives it up. */
   state: 'waiting' | 'running' | 'draining' | 'closed' = 'waiting'
+  /** The topic for which its offset was loaded, with its latest leaders. Null if the topic was missing then. */
+  source: TopicMetadata | null = null
+  /** Its name now means another topic. Nothing more is handled or committed. */
+  isReplaced = false
   committed: number | null
   /** Whether a commit has had no response. The coordinator may then have another offset than `committed`. */
   isCommitUnknown = false
@@ -101,6 +106,10 @@ export class PartitionWork {
   /** Whether all that was fetched has been handled. */
   get isDrained(): boolean {
     return this.#window.length === 0 && this.#at === this.#records.length && !this.cursor.hasBatches
+  }
+
+  get isCaughtUp(): boolean {
+    return this.isDrained && this.cursor.taken.offset >= (this.cursor.endOffset ?? 0)
   }
 
   /** The task to run now. */

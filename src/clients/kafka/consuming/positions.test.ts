@@ -38,6 +38,50 @@ describe('commits', () => {
   )
 
   it(
+    'a consumer that has caught up commits within 100 ms',
+    rigged({ topics: { t: 2 } }, async rig => {
+      const { joined } = member(rig)
+      await joined()
+      for (const value of range(0, 30)) {
+        await append(rig, [value])
+        await rig.sleep(100)
+        assert.equal((await committed(rig))[0], value + 1)
+      }
+    }),
+  )
+
+  it(
+    'a consumer under steady load commits once a second, although it keeps up',
+    rigged(one, async rig => {
+      const { joined } = member(rig)
+      await joined()
+      const before = rig.network.sent(apis.offsetCommit).length
+      for (const value of range(0, 110)) await append(rig, [value]).then(() => rig.sleep(50))
+      assert.equal(rig.network.sent(apis.offsetCommit).length - before, 5)
+    }),
+  )
+
+  for (const state of ['stuck', 'paused']) {
+    it(
+      `the lag of a ${state} consumer is current, and null while no broker tells it`,
+      rigged(one, async rig => {
+        const { consumer, joined } = member(rig, { graceMs: 0 }, never)
+        const lag = () => consumer.status.partitions[0]?.lag
+        await joined()
+        if (state === 'paused') consumer.pause()
+        for (const value of range(0, 50)) await append(rig, [{ value: `${value}`.padEnd(900_000) }])
+        await rig.sleep(10_000)
+        await append(rig, range(50, 100))
+        await rig.sleep(5000)
+        assert.equal(lag(), 100)
+        rig.network.on(apis.listOffsets, () => 'silence')
+        await rig.sleep(11_000)
+        assert.equal(lag(), null)
+      }),
+    )
+  }
+
+  it(
     'a commit that is lost is repeated, although no more records come',
     rigged(one, async rig => {
       await append(rig, range(0, 3))
@@ -77,7 +121,7 @@ describe('commits', () => {
       await has(6)
       const codes = [kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION, kafkaErrors.REQUEST_TIMED_OUT]
       const partitions = codes.map((errorCode, partitionIndex) => ({ partitionIndex, errorCode }))
-      void rig.network.once(apis.offsetCommit, () => ({ topics: [{ name: 't', partitions }] }))
+      void rig.network.once(apis.offsetCommit, ({ body }) => ({ topics: [{ ...body.topics[0], partitions }] }))
       await consumer.stop()
       assert.equal((await committed(rig))[1], 3)
     }),

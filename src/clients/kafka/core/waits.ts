@@ -50,6 +50,11 @@ export async function within<T>(
   }
 }
 
+/** A timer that is later than this shows that the event loop was blocked, or the process suspended. */
+export const stallMs = 100
+/** After a stall, timers run before sockets are read. An alarm waits this long for the responses that have arrived. */
+const readMs = 20
+
 /** One timer for the earliest of many times. The task looks for what is due, and sets the alarm again for the rest. */
 export class Alarm {
   readonly #clock: Clock
@@ -66,9 +71,14 @@ export class Alarm {
     if (atMs >= this.#atMs) return
     this.#timer?.cancel()
     this.#atMs = atMs
-    this.#timer = this.#clock.setTimer(Math.ceil(atMs - this.#clock.monotonicMs()), () => {
+    const nowMs = this.#clock.monotonicMs()
+    const ring = () => {
       this.clear()
       this.#task()
+    }
+    this.#timer = this.#clock.setTimer(Math.ceil(atMs - nowMs), () => {
+      if (this.#clock.monotonicMs() - Math.max(atMs, nowMs) <= stallMs) ring()
+      else this.#timer = this.#clock.setTimer(readMs, ring)
     })
   }
 

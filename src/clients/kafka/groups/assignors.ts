@@ -7,10 +7,13 @@ export interface Member {
   readonly topics: readonly string[]
 }
 
-/** The protocols that a member offers, by its preference. kafkajs has a name of its own for round robin. */
+/** kafkajs has a name of its own for round robin. A group chooses it only if a member offers no other. */
+export const kafkajsProtocol = 'RoundRobinAssigner'
+
+/** The protocols that a member offers, by its preference. */
 export const protocolNames = {
-  range: ['range', 'roundrobin', 'RoundRobinAssigner'],
-  roundrobin: ['roundrobin', 'RoundRobinAssigner', 'range'],
+  range: ['range', 'roundrobin', kafkajsProtocol],
+  roundrobin: ['roundrobin', kafkajsProtocol, 'range'],
 } as const
 
 /** Gives each partition to one of the members that subscribe to its topic, as Java's assignors of these names do. */

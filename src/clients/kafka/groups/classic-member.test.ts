@@ -13,6 +13,7 @@ import {
   never,
   range,
   sorted,
+  untilAborted,
 } from '../testing/consumers.ts'
 import { type Rig, rigged } from '../testing/rig.ts'
 
@@ -136,7 +137,7 @@ describe('rebalances', () => {
         clientId: 'first',
         onRevoked: (_: unknown, how: unknown) => revoked.push(how),
       }
-      const first = member(rig, options, ({ value }) => value === 1 && never())
+      const first = member(rig, options, record => record.value === 1 && untilAborted(record))
       await rig.sleep(2000)
       const reconnect = cutOff(rig, 'first')
       const reasons: unknown[] = []
@@ -156,7 +157,7 @@ describe('rebalances', () => {
     'a member that the coordinator has removed aborts its handler, joins again, and gets the record anew',
     rigged(one, async rig => {
       await append(rig, [0])
-      const { started, codes, joined } = member(rig, { graceMs: 1000 }, never)
+      const { started, codes, joined } = member(rig, { graceMs: 1000 }, untilAborted)
       await joined()
       const { memberId } = rig.network.sent(apis.syncGroup)[0]!.body
       await rig.admin.ask(apis.leaveGroup, 4, { groupId: 'g', members: [{ memberId }] })

@@ -120,7 +120,7 @@ export class ClassicMember implements GroupMember {
       return { errorCode: kafkaErrors.REBALANCE_IN_PROGRESS }
     }
     signal.throwIfAborted()
-    const generation = new Generation(this.#deps, member, this.#usable(share))
+    const generation = new Generation(this.#deps, member, this.#usable(share), protocolName)
     this.#beat(generation).catch(error => generation.fail(error))
     // A follower also watches its topics, because a static leader may have restarted while they changed.
     this.#watch(generation, lead ?? { topics, counts: ownCounts }).catch(error => generation.fail(error))
@@ -131,16 +131,20 @@ export class ClassicMember implements GroupMember {
   async #beat(generation: Generation): Promise<void> {
     const { coordinator, reporter, sessionTimeoutMs } = this.#deps
     const { clock } = reporter.host
+    const terms = { sessionMs: sessionTimeoutMs, intervalMs: Math.min(sessionTimeoutMs / 10, heartbeatMsMax) }
+    let sentMs = clock.monotonicMs()
+    generation.renew(sentMs, terms)
     const beat = async () => {
-      const sentMs = clock.monotonicMs()
+      sentMs = clock.monotonicMs()
       const response = await coordinator.request(requests.heartbeat, { groupId: coordinator.key, ...generation.member })
       const error = response.errorCode === 0 ? null : coordinator.errorOf('stay in', response)
       if (error !== null) generation.heed(error)
       if (error !== null && error.brokerError !== 'REBALANCE_IN_PROGRESS') throw error
-      generation.renew(sentMs)
+      generation.renew(sentMs, terms)
     }
     for (;;) {
-      await pause(clock, Math.min(sessionTimeoutMs / 10, heartbeatMsMax), generation.over)
+      // The interval counts from the request, because a stall may delay the reading of its response.
+      await pause(clock, sentMs + terms.intervalMs - clock.monotonicMs(), generation.over)
       await retrying(reporter, generation.over, beat)
     }
   }

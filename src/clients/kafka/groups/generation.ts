@@ -5,8 +5,8 @@ import type { TopicPartition } from '../api/types.ts'
 import type { Cluster } from '../connections/cluster.ts'
 import type { Coordinator } from '../connections/coordinator.ts'
 import { isPassing, messageOf, type Reporter } from '../core/failures.ts'
-import { Alarm } from '../core/waits.ts'
 import { type Commit, type Committer, commitOffsets } from './offsets.ts'
+import { Session, type SessionTerms } from './session.ts'
 
 export interface MemberDeps {
   readonly cluster: Cluster
@@ -46,21 +46,32 @@ export class Generation {
   readonly partitions: readonly TopicPartition[]
   readonly coordinator: Coordinator
   readonly member: Committer
+  /** The name of the assignor that a classic group has chosen. */
+  readonly protocol: string | null
+  /** Called when `mayStartHandlers` may have become true. */
+  onSessionChange: (() => void) | null = null
   readonly #deps: MemberDeps
   readonly #ending = new AbortController()
   readonly #lost = new AbortController()
   readonly #over = new AbortController()
-  readonly #session: Alarm
-  #sessionMs = 0
+  readonly #session: Session
 
-  constructor(deps: MemberDeps, member: Committer, partitions: readonly TopicPartition[]) {
+  /** Its session begins with the first `renew`. */
+  constructor(deps: MemberDeps, member: Committer, partitions: readonly TopicPartition[], protocol: string | null) {
     const { clock } = deps.reporter.host
     this.partitions = partitions
     this.coordinator = deps.coordinator
     this.member = member
+    this.protocol = protocol
     this.#deps = deps
-    this.#session = new Alarm(clock, () => this.#lose(`no heartbeat succeeded for ${this.#sessionMs} ms`))
-    this.renew(clock.monotonicMs())
+    this.#session = new Session(clock, {
+      onExpired: sessionMs => this.#lose(`no heartbeat succeeded for ${sessionMs} ms`),
+      onChange: () => this.onSessionChange?.(),
+    })
+  }
+
+  get mayStartHandlers(): boolean {
+    return !this.over.aborted && this.#session.mayStartHandlers
   }
 
   /** Aborts when the member has to give up its partitions. It can still commit, unless they are lost. */
@@ -79,11 +90,8 @@ export class Generation {
   }
 
   /** Call when a heartbeat that was sent at `sentMs` has succeeded. */
-  renew(sentMs: number, sessionMs = this.#deps.sessionTimeoutMs): void {
-    if (this.over.aborted) return
-    this.#sessionMs = sessionMs
-    this.#session.clear()
-    this.#session.setBy(sentMs + sessionMs)
+  renew(sentMs: number, terms: SessionTerms): void {
+    if (!this.over.aborted) this.#session.renew(sentMs, terms)
   }
 
   end(): void {
@@ -96,7 +104,7 @@ export class Generation {
   }
 
   close(): void {
-    this.#session.clear()
+    this.#session.close()
     this.#ending.abort()
     this.#over.abort()
   }

@@ -7,6 +7,7 @@ import type { Delivery, TopicPartition } from '../api/types.ts'
 import {
   addPartitions,
   append,
+  commitsOf,
   committed,
   cutOff,
   deleteTopic,
@@ -16,6 +17,7 @@ import {
   never,
   range,
   sorted,
+  untilAborted,
 } from '../testing/consumers.ts'
 import { type Rig, rigged } from '../testing/rig.ts'
 
@@ -97,7 +99,7 @@ describe('assignment with KIP-848', () => {
       await rig.sleep(1100)
       const gaps = steady.started.slice(1).map(({ atMs }, at) => atMs - steady.started[at]!.atMs)
       assert.deepEqual([Math.max(...gaps), steady.revoked, steady.errors, await committed(rig)], [100, [], [], [300]])
-      const epochs = rig.network.sent(apis.offsetCommit).filter(({ body }) => body.topics[0]?.name === 't')
+      const epochs = commitsOf(rig)
       assert.ok(new Set(epochs.map(({ body }) => body.generationIdOrMemberEpoch)).size > 1, 'its epoch has risen')
     }),
   )
@@ -180,7 +182,7 @@ describe('assignment with KIP-848', () => {
       await append(rig, [0])
       const partitions = [{ partitionIndex: 0, errorCode: kafkaErrors.STALE_MEMBER_EPOCH }]
       const { errors } = start(rig)
-      await rig.network.once(apis.offsetCommit, () => ({ topics: [{ name: 't', partitions }] }))
+      await rig.network.once(apis.offsetCommit, ({ body }) => ({ topics: [{ ...body.topics[0], partitions }] }))
       await rig.sleep(2000)
       assert.deepEqual([await committed(rig), errors], [[1], []])
     }),
@@ -267,7 +269,7 @@ describe('membership with KIP-848', () => {
       `a member that gets ${error} aborts its handler, joins again, and gets the record anew`,
       rigged(one, async rig => {
         await append(rig, [0])
-        const { started, codes, joined, revoked } = start(rig, { graceMs: 1000 }, never)
+        const { started, codes, joined, revoked } = start(rig, { graceMs: 1000 }, untilAborted)
         await joined()
         await rig.network.once(heartbeat, () => ({ errorCode: kafkaErrors[error] }))
         await rig.until(() => started.length === 2, 1000)
@@ -291,7 +293,7 @@ describe('membership with KIP-848', () => {
       `a member that is cut off aborts its handler before ${session} session ends, and later joins again`,
       rigged({ ...one, set }, async rig => {
         await append(rig, [0, 1])
-        const first = start(rig, { clientId: 'first' }, ({ value }) => value === 1 && never())
+        const first = start(rig, { clientId: 'first' }, record => record.value === 1 && untilAborted(record))
         await rig.sleep(2000)
         const reconnect = cutOff(rig, 'first')
         const reasons: unknown[] = []

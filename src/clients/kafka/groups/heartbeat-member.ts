@@ -12,6 +12,7 @@ import { requests } from '../connections/requests.ts'
 import { isPassing, retrying } from '../core/failures.ts'
 import { pause, within } from '../core/waits.ts'
 import { Generation, type GroupMember, type MemberDeps, type Reassignment } from './generation.ts'
+import type { SessionTerms } from './session.ts'
 
 type Share = readonly { readonly topicId: TopicId; readonly partitions: readonly number[] }[]
 
@@ -62,8 +63,8 @@ export class HeartbeatMember implements GroupMember {
     for (;;) {
       const { partitions, confirm } = await this.#assignmentAfter(null, signal)
       if (!confirm()) continue
-      const generation = new Generation(this.#deps, this.#self, partitions)
-      generation.renew(this.#heardMs, this.#sessionMs)
+      const generation = new Generation(this.#deps, this.#self, partitions, null)
+      generation.renew(this.#heardMs, this.#terms)
       onAbort(generation.lost, () => this.#beginAnew())
       this.#generation = generation
       return generation
@@ -111,9 +112,10 @@ export class HeartbeatMember implements GroupMember {
    * The coordinator tells its heartbeat interval, but not its session timeout. Kafka's defaults are 5 s and 45 s, and it
    * allows an interval of up to 15 s with that session.
    */
-  get #sessionMs(): number {
+  get #terms(): SessionTerms {
     const longestMs = Math.max(this.#deps.sessionTimeoutMs, 3 * this.#usualIntervalMs)
-    return Math.min(Math.max(6 * this.#usualIntervalMs, sessionMsMin), longestMs)
+    const sessionMs = Math.min(Math.max(6 * this.#usualIntervalMs, sessionMsMin), longestMs)
+    return { sessionMs, intervalMs: this.#usualIntervalMs }
   }
 
   #beginAnew(): void {
@@ -131,14 +133,9 @@ export class HeartbeatMember implements GroupMember {
     this.#isBeating = true
     for (;;) {
       await retrying(reporter, left, () => this.#beatOnce())
-      const dueMs = cluster.host.clock.monotonicMs() + this.#intervalMs
-      for (
-        let ms = this.#intervalMs;
-        ms > 0 && !this.#isDue && !left.aborted;
-        ms = dueMs - cluster.host.clock.monotonicMs()
-      ) {
-        await this.#nextChange(ms, left)
-      }
+      // The interval counts from the request, because a stall may delay the reading of its response.
+      const leftMs = () => this.#heardMs + this.#intervalMs - cluster.host.clock.monotonicMs()
+      while (leftMs() > 0 && !this.#isDue && !left.aborted) await this.#nextChange(leftMs(), left)
     }
   }
 
@@ -165,7 +162,7 @@ export class HeartbeatMember implements GroupMember {
     this.#heardMs = sentMs
     this.#intervalMs = Math.min(Math.max(response.heartbeatIntervalMs, intervalMs.min), intervalMs.max)
     if (this.#intervalMs !== waitingIntervalMs) this.#usualIntervalMs = this.#intervalMs
-    this.#generation?.renew(sentMs, this.#sessionMs)
+    this.#generation?.renew(sentMs, this.#terms)
     const share = response.assignment?.topicPartitions ?? this.#target ?? []
     if (this.#target !== null && textOf(share) === textOf(this.#target)) return
     this.#target = share

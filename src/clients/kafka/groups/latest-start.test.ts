@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { apis } from '../../../wire/api-keys.ts'
-import { addPartitions, append, committed, fill, member, range, sorted } from '../testing/consumers.ts'
-import { rigged } from '../testing/rig.ts'
+import { encodeSubscription } from '../../../wire/groups/consumer-protocol.ts'
+import { addPartitions, append, committed, deleteRecords, fill, member, range, sorted } from '../testing/consumers.ts'
+import { type Rig, rigged } from '../testing/rig.ts'
 
 const two = { topics: { t: 2 } }
 const latest = { from: 'latest' } as const
@@ -73,9 +74,9 @@ describe("from: 'latest'", () => {
       await first.consumer.stop()
       await addPartitions(rig, 2)
       await append(rig, [2], { partition: 1 })
-      const { handled } = member(rig, { ...latest, topics: ['t', 'u'] })
+      const { handled, errors } = member(rig, { ...latest, topics: ['t', 'u'] })
       await rig.sleep(1000)
-      assert.deepEqual(sorted(handled), [1, 2])
+      assert.deepEqual([sorted(handled), errors], [[1, 2], []])
     }),
   )
 
@@ -91,4 +92,87 @@ describe("from: 'latest'", () => {
       assert.deepEqual([handled, codes(), await committed(rig)], [[], ['UNREACHABLE'], [3, 3]])
     }),
   )
+})
+
+describe("from: 'latest' in a group that another client has used", () => {
+  const three = { topics: { t: 2, u: 1 } }
+  const both = { ...latest, topics: ['t', 'u'] }
+
+  /** All partitions have a history. The group has then handled one record of `t-0`, and has no other offset. */
+  async function used(rig: Rig, committedLeaderEpoch: number | null) {
+    await fill(rig, 2, 3)
+    await append(rig, [2000], { topic: 'u' })
+    await rig.sleep(1000)
+    await append(rig, [3])
+    await rig.sleep(1000)
+    if (committedLeaderEpoch === null) return
+    const partitions = [{ partitionIndex: 0, committedOffset: 4, committedLeaderEpoch, committedMetadata: null }]
+    await rig.admin.ask(apis.offsetCommit, 7, { groupId: 'g', memberId: '', topics: [{ name: 't', partitions }] })
+  }
+
+  it(
+    "does not handle the history of kafkajs's quiet partitions",
+    rigged(three, async rig => {
+      await used(rig, -1)
+      await append(rig, [4])
+      const { handled, errors } = member(rig, both)
+      await rig.sleep(1000)
+      assert.deepEqual([handled, errors, await committed(rig), await committed(rig, 'u')], [[4], [], [5, 3], [1]])
+    }),
+  )
+
+  for (const epoch of [-1, null]) {
+    it(
+      `gives all quiet partitions an offset while kafkajs still runs, and has ${epoch === null ? 'no' : 'a'} commit`,
+      rigged(three, async rig => {
+        await used(rig, epoch)
+        const protocols = [{ name: 'RoundRobinAssigner', metadata: encodeSubscription(['t', 'u'], null) }]
+        const offer = { groupId: 'g', memberId: '', protocolType: 'consumer', protocols, sessionTimeoutMs: 30_000 }
+        const { memberId } = await rig.admin.ask(apis.joinGroup, 3, { ...offer, rebalanceTimeoutMs: 30_000 })
+        // It leads, and gives the new member no partition.
+        const { handled, errors, consumer } = member(rig, both)
+        await rig.sleep(1000)
+        const { generationId } = await rig.admin.ask(apis.joinGroup, 3, {
+          ...offer,
+          memberId,
+          rebalanceTimeoutMs: 1000,
+        })
+        await rig.admin.ask(apis.syncGroup, 2, { groupId: 'g', memberId, generationId, assignments: [] })
+        await rig.sleep(1000)
+        await rig.admin.ask(apis.leaveGroup, 2, { groupId: 'g', memberId })
+        await append(rig, [7], { topic: 'u' })
+        await rig.sleep(10_000)
+        assert.deepEqual([handled, errors, consumer.status.partitions.length], [[7], [], 3])
+      }),
+    )
+  }
+
+  it(
+    'handles a partition that was added after a tool had set the offsets, and reports it',
+    rigged(three, async rig => {
+      await used(rig, -1)
+      await addPartitions(rig, 3)
+      await append(rig, [7], { partition: 2 })
+      const { handled, errors } = member(rig, both)
+      await rig.sleep(1000)
+      assert.deepEqual([handled, errors.length], [[7], 1])
+    }),
+  )
+
+  for (const [what, epoch] of [
+    ['has leader epochs, as from tidelog 0.9.0 or librdkafka', 0],
+    ['names a deleted record', -1],
+  ] as const) {
+    it(
+      `skips nothing, and reports that first, if the commit ${what}`,
+      rigged(three, async rig => {
+        await used(rig, epoch)
+        if (epoch < 0) await deleteRecords(rig, 4)
+        const { handled, errors } = member(rig, both, () => assert.equal(errors.length, 1))
+        await rig.sleep(1000)
+        assert.deepEqual([sorted(handled), errors.length], [[1000, 1001, 1002, 2000], 1])
+        assert.match(errors[0]!.message, /had no offset for t-1, u-0/)
+      }),
+    )
+  }
 })

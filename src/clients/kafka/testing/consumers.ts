@@ -10,11 +10,16 @@ import { type BatchOptions, buildBatch, type RecordDraft } from '../../../wire/b
 import { readBatchHeader } from '../../../wire/record-batch.ts'
 import type { KafkaError } from '../api/errors.ts'
 import type { ConsumeOptions, Delivery, ReadOptions, RecordPlace, TopicOptions } from '../api/types.ts'
+import { unlessAborted } from '../core/waits.ts'
 import type { Rig } from './rig.ts'
 
 export const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, at) => from + at)
 export const sorted = (values: readonly unknown[]): number[] => (values as number[]).toSorted((a, b) => a - b)
 export const never = (): Promise<never> => new Promise(() => {})
+
+/** A handler that runs until its signal aborts. */
+export const untilAborted = ({ signal }: { readonly signal: AbortSignal }): Promise<never> =>
+  unlessAborted(never(), signal)
 
 export interface MemberOptions extends Partial<ConsumeOptions> {
   readonly topics?: readonly string[]
@@ -99,6 +104,12 @@ export async function committed(rig: Rig, name = 't'): Promise<number[]> {
   }
   assert.fail('no broker is the coordinator')
 }
+
+/** The OffsetCommit requests for the topic `t`. */
+export const commitsOf = (rig: Rig) =>
+  rig.network
+    .sent(apis.offsetCommit)
+    .filter(({ body }) => body.topics[0]?.topicId === rig.cluster.shared.topicByName('t')?.id)
 
 /** The newest generation that a member has reached. */
 export const generationOf = (rig: Rig): number | undefined => rig.network.sent(apis.syncGroup).at(-1)?.body.generationId

@@ -30,7 +30,8 @@ const epochMsMax = 300_000
 /** How long a failed call waits for its abort, which goes on in the background after that. */
 const abortWaitMs = 5000
 /** The client aborts before the coordinator would, because a coordinator's abort fences the producer. */
-const timeoutShare = 0.8
+export const openMsMax = ({ transactionTimeoutMs }: Cluster['settings']): number =>
+  Math.ceil(0.8 * transactionTimeoutMs)
 const overdueAdvice = 'Raise transactionTimeoutMs, or do less at once, as with a smaller size for consumeBatches.'
 const wasAborted = 'The transaction was aborted.'
 
@@ -162,7 +163,7 @@ export class Transactor {
     signals: readonly AbortSignal[],
   ): Promise<T> {
     const { host, settings } = this.#cluster
-    return within(host.clock, Math.ceil(settings.transactionTimeoutMs * timeoutShare), signals, async limit => {
+    return within(host.clock, openMsMax(settings), signals, async limit => {
       const interrupt = () => {
         const overdue = `${messageOf(limit.reason)} ${overdueAdvice}`
         open.isOverdue = !signals.some(one => one.aborted)
