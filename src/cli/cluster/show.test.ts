@@ -14,7 +14,10 @@ it('`cluster info` shows the state, roles and load of each node, and the partiti
     { ...node, id: 2, state: 'active', voter: false, roles: ['broker'], load: null },
   ]
   const moves = [2, 1, 2, 2].map((to, partition) => ({ topic: 'orders', partition, from: 1, to }))
-  const [, moving, , head, first, second] = clusterText({ ...cluster, nodes, moves }).split('\n')
+  const [, level, moving, , head, first, second] = clusterText({ ...cluster, featureLevel: 18, nodes, moves }).split(
+    '\n',
+  )
+  assert.equal(level, 'feature level 18')
   assert.match(moving ?? '', /^moving: orders-0 from node 1 to node 2, orders-1 to other replicas, .* and 1 more$/)
   assert.match(head ?? '', /^NODE +STATE +ROLE +SERVES AS +LEADS +COPIES +BEHIND +IN +OUT +KAFKA +HTTP +RACK$/)
   assert.match(first ?? '', /1 +draining +voter +broker,storage .* 2(\.0)? KiB\/s +0 B\/s .* a$/)

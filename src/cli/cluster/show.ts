@@ -51,6 +51,8 @@ interface Affected {
 interface ClusterFacts {
   readonly clusterId: string
   readonly status: string
+  /** The previous release does not report it. */
+  readonly featureLevel?: number
   readonly nodes: readonly ShownNode[]
   readonly partitions: { readonly total: number }
   readonly problems: readonly { readonly code: string; readonly message: string }[]
@@ -84,7 +86,8 @@ async function askVersions(flags: Flags): Promise<Map<number, string | undefined
 }
 
 export function clusterText(cluster: ClusterFacts): string {
-  return `${headOf(cluster)}${movesLine(cluster.moves)}\n${nodeTable(cluster.nodes)}`
+  const level = cluster.featureLevel === undefined ? '' : `feature level ${cluster.featureLevel}\n`
+  return `${headOf(cluster)}${level}${movesLine(cluster.moves)}\n${nodeTable(cluster.nodes)}`
 }
 
 export async function showClusterHealth(flags: Flags & { readonly wait?: number }): Promise<void> {

@@ -35,7 +35,7 @@ export function ClusterScreen() {
       subtitle={
         data && (
           <>
-            Cluster id <code>{data.clusterId}</code>
+            Cluster id <code>{data.clusterId}</code>, feature level {data.featureLevel}
             {data.nodes.length > 1 && `, as node ${data.node} sees it`}. Counts of partitions include internal topics.
           </>
         )

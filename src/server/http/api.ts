@@ -250,6 +250,7 @@ export async function describeCluster({ see, engine, doors }: CallerView) {
     controller,
     // The node that served this request.
     node: self,
+    featureLevel: engine().node.metadata.featureLevel,
     nodes: nodes.map(
       ({
         nodeId,

@@ -20,6 +20,12 @@ export const replicaMetrics: readonly Metric[] = [
     tell: ({ cluster }) => ({ healthy: 0, degraded: 1, failing: 2 })[cluster.status],
   },
   {
+    name: 'tidelog_cluster_feature_level',
+    type: 'gauge',
+    help: 'The feature level of the cluster. A release that does not support it cannot run in the cluster.',
+    tell: ({ subject }) => subject.engine().node.metadata.featureLevel,
+  },
+  {
     name: 'tidelog_cluster_problems',
     type: 'gauge',
     help: 'Problems that tidelog cluster health reports on this node, by code; no series while the cluster is healthy.',

@@ -233,6 +233,7 @@ export const cluster = object({
   status: healthStatus,
   controller: nullable(integer()),
   node: integer('The responding node.'),
+  featureLevel: integer('A release that does not support this level cannot run in the cluster.'),
   nodes: array(
     object({
       id: integer(),
