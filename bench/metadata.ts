@@ -54,7 +54,6 @@ once(`its ${(state.length / 1e6).toFixed(0)} MB for the file`, () => [
   encodeWhole(snapshots.metadataFile, file),
 ])
 once('the same for the store', () => encodeClusterSnapshot(id(1) as never, file, []))
-measure('reading the topics of the store’s snapshot', snapshots.decodeTopicsInSteps(state))
 let metadata = built
 once('restoring a snapshot, as at a start', () => (metadata = snapshots.decodeMetadata(state)))
 

@@ -4,7 +4,6 @@
  * until a condition holds.
  */
 
-import { newestFeatureLevel } from '../../src/base/feature-levels.ts'
 import type { NodeId, Offset, SegmentId, TopicId } from '../../src/base/ids.ts'
 import { InvariantViolation, invariant } from '../../src/base/invariant.ts'
 import { Prng } from '../../src/base/prng.ts'
@@ -354,9 +353,6 @@ export class Cluster {
     if (leader === null || topic === undefined) return false
     const assignments = [{ partition: index, nodes }]
     this.#traceLine('', () => `partition ${index} is to be on ${nodes.length > 0 ? nodes : 'the nodes it comes from'}`)
-    if (leader.metadata.featureLevel < newestFeatureLevel) {
-      leader.propose({ do: 'setFeatureLevel', level: newestFeatureLevel }, () => {})
-    }
     leader.propose({ do: 'assignReplicas', topicId, version: topic.version, assignments }, () => {})
     return true
   }

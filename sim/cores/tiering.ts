@@ -4,7 +4,6 @@
  * a command that must be refused, as a broker with stale metadata would.
  */
 
-import { newestFeatureLevel } from '../../src/base/feature-levels.ts'
 import type { Offset } from '../../src/base/ids.ts'
 import type { Prng } from '../../src/base/prng.ts'
 import { isReleased, isUploaded, type Segment, type UploadedRange, uploadedEnd } from '../../src/chain/segment.ts'
@@ -45,10 +44,6 @@ export class SimTiering {
     const nodes = this.#cluster.live.filter(({ chain }) => chain !== null)
     if (nodes.length === 0) return
     const node = this.#prng.pick(nodes)
-    if (node.metadata.featureLevel < newestFeatureLevel) {
-      node.propose({ do: 'setFeatureLevel', level: newestFeatureLevel }, () => {})
-      return
-    }
     this.#remove(node)
     const index = this.#prng.between(0, this.#cluster.tuning.partitions)
     if (this.#prng.chance(0.1)) this.#askForTooMuch(node, index)

@@ -2,12 +2,10 @@
  * Produces numbered records to topics with one, two and three replicas, for scenarios that lose data on purpose. The
  * ledger records what was acknowledged at which offset, so a scenario can state exactly which records must survive.
  */
-import { recordedCuts } from '../../src/base/feature-levels.ts'
 import type { Offset } from '../../src/base/ids.ts'
 import { ropeOf } from '../../src/base/rope.ts'
 import { decodeRecords } from '../../src/broker/records/decode-records.ts'
 import type { PartitionId } from '../../src/chain/segment.ts'
-import { raiseLevel } from '../../src/engine/api/propose-at-level.ts'
 import type { Engine } from '../../src/engine/engine.ts'
 import { buildBatch } from '../../src/wire/build-batch.ts'
 import { readBatchHeader } from '../../src/wire/record-batch.ts'
@@ -44,9 +42,6 @@ export class Ledger {
   async begin(flush?: 'relaxed'): Promise<void> {
     const cluster = this.#cluster
     const { prng } = cluster
-    // Without groups, losses have cuts only at this level (`single/offset-reuse.ts`). The other seeds test lower levels.
-    if (cluster.seed % 4 === 0)
-      await cluster.complete(raiseLevel((cluster.engines[0] as Engine).node, recordedCuts), startLimitMs)
     for (const replicas of [1, 2, 3]) {
       const configs = new Map([
         ['tidelog.segment.records', String(prng.pick([5, 30, 1_000_000]))],

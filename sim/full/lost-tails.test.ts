@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { elastic } from '../../src/base/feature-levels.ts'
 import type { NodeId, Offset } from '../../src/base/ids.ts'
 import { ropeOf } from '../../src/base/rope.ts'
 import { beginGenerationCommand } from '../../src/cluster/generations.ts'
@@ -230,10 +229,10 @@ test('the simulator reports offsets that are reused without a recorded truncatio
   const lost = leader()!.leader
   run.takeAway(lost)
   await run.pass(8000)
-  // As release 0.7.0 does, which leaves the feature level too low for cuts.
+  // At so low a feature level, the metadata records no cuts.
+  for (const { node } of run.engines) node.metadata.featureLevel = 10
   const { node } = run.engines[0]!
   const command = { do: 'setNodeState', nodeId: lost, state: 'lost', acceptsDataLoss: true } as const
-  await run.complete(node.propose({ do: 'setFeatureLevel', level: elastic }), startLimitMs)
   await run.complete(node.propose(command), startLimitMs)
   await run.pass(5000)
   run.end()
@@ -319,10 +318,9 @@ for (const flush of ['sync', 'relaxed']) {
   test(`an ordinary failover with tidelog.flush=${flush} rewinds no committed offset`, async () => {
     const { run, leader, write, commit, committed } = await begin(3, { 'tidelog.flush': flush })
     await commit('ahead', 1000)
-    const { featureLevel } = run.metadata!
     run.losePower(leader()!.leader)
     assert.equal(await write(10), 20)
-    assert.deepEqual([await committed('ahead'), run.metadata!.featureLevel], [1000, featureLevel])
+    assert.equal(await committed('ahead'), 1000)
     run.end()
     assert.deepEqual(run.anomalies, [])
   })

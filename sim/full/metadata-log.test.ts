@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { diskless } from '../../src/base/feature-levels.ts'
 import { decodeMetadata, fromFile, metadataFile } from '../../src/cluster/snapshot.ts'
 import type { Engine } from '../../src/engine/engine.ts'
 import { MemoryDisk } from '../../src/io/testing/disk.ts'
@@ -10,13 +9,12 @@ import { restoreDisk } from '../../src/objects/restore/restoring.ts'
 import { NodesRun } from './run.ts'
 import { finisherOf } from './testing/finish.ts'
 
-async function clusterAt(level: number) {
+async function begin() {
   const run = new NodesRun(3, { storeShare: 1, isUnhurried: true })
   await run.begin(true)
   const bucket = run.bucket as SimulatedBucket
   const finish = finisherOf(run)
   const follower = () => run.engines.find(({ node }) => !node.isLeader) as Engine
-  await finish(follower().node.propose({ do: 'setFeatureLevel', level }))
   await run.pass(2000)
   const create = (name: string) =>
     finish(follower().createTopic({ name, partitions: 1, replicationFactor: 1, configs: new Map() }))
@@ -44,7 +42,7 @@ async function clusterAt(level: number) {
 }
 
 test('a restore from the object store has all confirmed metadata changes, and fences the old cluster', async () => {
-  const { run, create, stored, createStored, keysIn, restoredTopics } = await clusterAt(diskless)
+  const { run, create, stored, createStored, keysIn, restoredTopics } = await begin()
   const snapshots = keysIn('m')
   await createStored('a', 'b')
   assert.deepEqual(keysIn('m'), snapshots)
@@ -54,17 +52,8 @@ test('a restore from the object store has all confirmed metadata changes, and fe
   run.end()
 })
 
-test('below feature level 11 the object store has metadata snapshots but no metadata log, as release 0.2.0 expects', async () => {
-  const { run, create, keysIn, restoredTopics } = await clusterAt(diskless - 1)
-  await create('a')
-  await run.pass(2000)
-  assert.deepEqual(keysIn('l'), [])
-  assert.deepEqual(await restoredTopics(), ['a'])
-  run.end()
-})
-
 test('a metadata change reaches the object store despite a store outage and a change of controller', async () => {
-  const { run, bucket, finish, follower, create, restoredTopics } = await clusterAt(diskless)
+  const { run, bucket, finish, follower, create, restoredTopics } = await begin()
   bucket.trouble = 'STORE_BUSY'
   await create('a')
   const { node } = follower()
@@ -81,7 +70,7 @@ test('a metadata change reaches the object store despite a store outage and a ch
 })
 
 test('a restore needs --accept-data-loss if a part in the middle of the metadata log is missing', async () => {
-  const { run, bucket, createStored, keysIn, warnings, restoredTopics } = await clusterAt(diskless)
+  const { run, bucket, createStored, keysIn, warnings, restoredTopics } = await begin()
   await createStored('a')
   const before = keysIn('l')
   await createStored('b')
@@ -95,7 +84,7 @@ test('a restore needs --accept-data-loss if a part in the middle of the metadata
 })
 
 test('a restore falls back to an older metadata snapshot and the log if the newest snapshots are corrupt', async () => {
-  const { run, bucket, finish, follower, stored, createStored, keysIn, restoredTopics } = await clusterAt(diskless)
+  const { run, bucket, finish, follower, stored, createStored, keysIn, restoredTopics } = await begin()
   const [first] = keysIn('m').slice(-1)
   await createStored('a')
   const [oldest] = keysIn('l')

@@ -4,7 +4,6 @@
  * step.
  */
 
-import { elastic } from '../../src/base/feature-levels.ts'
 import type { NodeId } from '../../src/base/ids.ts'
 import { nodeSettings } from '../../src/node/settings.ts'
 import { keepAliveTiming } from '../../src/wire/keep-alive.ts'
@@ -77,7 +76,6 @@ class LargeRun {
     const { nodes, partitions } = this.#options
     cluster.startNode(1)
     this.#until('the first node runs', () => cluster.live[0]?.chain != null)
-    this.#leader.propose({ do: 'setFeatureLevel', level: elastic }, () => {})
     for (const { nodeId } of cluster.hosts) cluster.startNode(nodeId)
     const isLeased = () => cluster.live.every(({ node }) => node.isLeased)
     this.#until('five nodes vote, the others learn', () => isLeased() && this.#learners.length === nodes - 5)

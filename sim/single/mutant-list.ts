@@ -415,11 +415,7 @@ export const mutants: readonly Mutant[] = [
     name: 'objects are deleted although a metadata snapshot lists them',
     scenario: 'archive',
     seedsMax: 60,
-    bug: edit(
-      'engine/tiering/cleaner.ts',
-      '&& this.#snapshots.everySnapshotHas(applied)) due.push(key)',
-      ') due.push(key)',
-    ),
+    bug: edit('engine/tiering/cleaner.ts', '&& this.#snapshots.hasCommands(applied)) due.push(key)', ') due.push(key)'),
   },
   {
     name: 'object names are reused after a restart',

@@ -3,7 +3,6 @@
  * each leader's segments with the high watermark of an earlier leader, so it needs no list of the ways to lose records.
  * It only reads, and therefore does not change what a seed does.
  */
-import { recordedCuts } from '../../src/base/feature-levels.ts'
 import type { TopicId } from '../../src/base/ids.ts'
 import { undecided } from '../../src/chain/cuts.ts'
 import { type Cut, isRewritten, type Partition, partitionKey } from '../../src/chain/segment.ts'
@@ -19,7 +18,7 @@ interface Committed {
   readonly cluster: Cluster
 }
 
-interface Cluster extends Pick<Metadata, 'featureLevel' | 'restoredFrom' | 'isStateless'> {
+interface Cluster extends Pick<Metadata, 'restoredFrom' | 'isStateless'> {
   /** The id of the groups' topic. */
   readonly groups: TopicId | undefined
 }
@@ -40,8 +39,8 @@ export class OffsetReuseChecker {
 
   /** Checks the partitions that the node leads, and remembers their high watermarks. */
   check(storage: Pick<Storage, 'topics'>, metadata: Metadata): void {
-    const { featureLevel, restoredFrom, isStateless, byName } = metadata
-    const cluster = { featureLevel, restoredFrom, isStateless, groups: byName.get(offsetsTopicName) }
+    const { restoredFrom, isStateless, byName } = metadata
+    const cluster = { restoredFrom, isStateless, groups: byName.get(offsetsTopicName) }
     for (const { id: topicId, name, partitions } of storage.topics()) {
       for (const { index, isReady, highWatermark: end } of partitions) {
         const record = isReady ? metadata.partition({ topicId, index }) : null
@@ -73,10 +72,9 @@ export class OffsetReuseChecker {
   }
 }
 
-/** Whether a loss between the two states must have a cut. Without groups, a cluster does not raise its level for one. */
+/** Whether a loss between the two states must have a cut. */
 function needsCuts(before: Cluster, now: Cluster): boolean {
-  const hasGroups = now.groups !== undefined && now.groups === before.groups
-  // A stateless cluster returns to a single moment, with its groups.
-  if (now.restoredFrom !== before.restoredFrom) return hasGroups && !now.isStateless
-  return hasGroups || Math.min(before.featureLevel, now.featureLevel) >= recordedCuts
+  if (now.restoredFrom === before.restoredFrom) return true
+  // A restore without groups needs none, and a stateless cluster returns to a single moment, with its groups.
+  return now.groups !== undefined && now.groups === before.groups && !now.isStateless
 }

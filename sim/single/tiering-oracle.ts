@@ -12,7 +12,6 @@
  * read.
  */
 
-import { diskless } from '../../src/base/feature-levels.ts'
 import { ropeOf } from '../../src/base/rope.ts'
 import { isDiskless, isGivenUp, isUploaded, partitionKey, type Segment, uploadedEnd } from '../../src/chain/segment.ts'
 import type { Metadata } from '../../src/cluster/metadata.ts'
@@ -220,10 +219,9 @@ export class TieringOracle {
     return this.#newest
   }
 
-  /** From feature level 11 on, a restore applies the metadata log on top of the snapshot. */
+  /** A restore applies the metadata log on top of the snapshot. */
   #applyLog(state: Metadata): void {
     const { objects } = this.#world.bucket as SimulatedBucket
-    if (state.featureLevel < diskless) return
     for (const [name, { bytes }] of objects) {
       const key = parseLogKey(name, bytes.length)
       if (key?.era !== state.era || key.first > state.applied + 1 || key.last <= state.applied) continue

@@ -1,7 +1,6 @@
 /** Absent nodes, drains and roles, with whole engines in virtual time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { elastic } from '../base/feature-levels.ts'
 import type { NodeId } from '../base/ids.ts'
 import { timedCluster } from './testing/timed-cluster.ts'
 
@@ -18,19 +17,6 @@ test('the segments of a node that is down are re-replicated after tidelog.cluste
   await all.wait(3000)
   assert.equal(hasMoved(), false)
   await all.until('another node has the segment', hasMoved, 6000)
-})
-
-test('draining a node is refused and changes nothing while other nodes run an earlier release', async () => {
-  await using all = await timedCluster(3)
-  const { node, health } = all.cluster.node(1).engine
-  const { nodes } = node.metadata
-  const present = [...nodes]
-  for (const [nodeId, known] of present) if (nodeId !== 1) nodes.set(nodeId, { ...known, featureLevel: elastic - 1 })
-  const result = await health.departures.change({ nodeId: 1 as NodeId, action: 'drain' })
-  for (const [nodeId, known] of present) nodes.set(nodeId, known)
-  assert.deepEqual([result.error, result.isChanged], ['INVALID_REQUEST', false])
-  assert.match(result.message ?? '', /^nodes [23] and [23] run an earlier release: upgrade all nodes first$/)
-  assert.deepEqual([node.metadata.featureLevel < elastic, health.departures.stateOf(1 as NodeId)], [true, 'active'])
 })
 
 for (const flush of ['sync', 'relaxed']) {

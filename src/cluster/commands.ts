@@ -171,31 +171,12 @@ const isUploadedWhole = (command: Command) =>
 const hasOwnId = (command: Command) => command.do === 'replaceSealed' && (command.compacted?.id ?? 0) !== 0
 
 /**
- * The body version to encode. It is the newest, unless an older version can express the command: older releases may be
- * in the cluster until the newer level is finalized.
- */
-function versionOf(command: Command): number {
-  const newest = commandTables[command.do].table.versions[1]
-  switch (command.do) {
-    case 'createTopic':
-    case 'createPartitions':
-      return hasAssignments(command) ? newest : newest - 1
-    case 'recoverCluster':
-      return command.recordsCuts === true ? newest : newest - 1
-    case 'replaceSealed':
-      return hasOwnId(command) ? newest : isUploadedWhole(command) ? newest - 1 : newest - 2
-    default:
-      return newest
-  }
-}
-
-/**
  * Encodes a command. `seen` is the proposing node's `Metadata.applied` at the first attempt, and is the same in every
  * retry.
  */
 export function encodeCommand(command: Command, requestId: TopicId, seen = -1): Buffer {
   const { type, table } = commandTables[command.do]
-  const version = versionOf(command)
+  const version = table.versions[1]
   const body = encodeRecord(table as Message, command, version)
   return encodeRecord(envelope, { type, version, requestId, body, level: levelOf(command), seen })
 }

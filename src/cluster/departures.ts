@@ -46,15 +46,8 @@ export function setNodeState(metadata: MetadataState, change: Change): Outcome {
   return done()
 }
 
-/**
- * Returns why a node's state change would be refused, or null. The proposing node calls this first, so that it does not
- * raise the feature level to `level` for a command that is then refused.
- */
-export function whyNotState(
-  metadata: MetadataState,
-  { nodeId, state, acceptsDataLoss }: Change,
-  level = metadata.featureLevel,
-): Refused | null {
+/** Returns why a node's state change would be refused, or null. */
+export function whyNotState(metadata: MetadataState, { nodeId, state, acceptsDataLoss }: Change): Refused | null {
   const node = metadata.nodes.get(nodeId)
   if (node === undefined) {
     return refused('UNKNOWN', hasLeft(metadata, nodeId) ? `node ${nodeId} was removed` : `there is no node ${nodeId}`)
@@ -63,7 +56,7 @@ export function whyNotState(
     case 'active':
     case 'draining':
       if (node.state === 'lost') return refused('INVALID', `node ${nodeId} is lost: remove it, or start a replacement`)
-      return state === node.state || state === 'active' ? null : whyTooFew(metadata, nodeId, level)
+      return state === node.state || state === 'active' ? null : whyTooFew(metadata, nodeId)
     case 'lost':
       if (node.isUp) return refused('INVALID', `node ${nodeId} is up: drain it, or stop it first`)
       return acceptsDataLoss === true ? null : whyNotExpendable(metadata, nodeId)
@@ -96,7 +89,7 @@ export const disksLostInRecoveries = ({ lostDisks, retiredDisks }: MetadataState
 
 export const lowerFactorAdvice = 'add a node, or lower the replication factor'
 
-function whyTooFew({ nodes, topics }: MetadataState, nodeId: NodeId, level: number): Refused | null {
+function whyTooFew({ nodes, topics, featureLevel }: MetadataState, nodeId: NodeId): Refused | null {
   const others = [...nodes].filter(([other]) => other !== nodeId).map(([, node]) => node)
   const leaving = [...nodes].filter(([, { state }]) => state === 'draining').map(([other]) => other)
   const without = `without node ${nodeId}${leaving.map(other => ` and draining node ${other}`).join('')}`
@@ -106,7 +99,7 @@ function whyTooFew({ nodes, topics }: MetadataState, nodeId: NodeId, level: numb
   const names = [...topics.values()]
     .filter(({ isDeleting, partitions }) => !isDeleting && partitions.some(one => nodesNeeded(one) > left))
     .map(({ name }) => name)
-    .filter(name => level < shrinking || !internalTopicNames.has(name))
+    .filter(name => featureLevel < shrinking || !internalTopicNames.has(name))
     .sort()
   if (names.length === 0) return null
   const nodesLeft = left === 1 ? '1 node is' : `${left} nodes are`

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { namedReplicas, newestFeatureLevel } from '../base/feature-levels.ts'
+import { floorLevel, newestFeatureLevel } from '../base/feature-levels.ts'
 import type { DiskId, NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { type Chain, commitAsWriter, createChain, highWatermark, readLimit, step } from '../chain/core.ts'
 import type { ChainEffect, ChainEvent, ChainRecord } from '../chain/events.ts'
@@ -207,6 +207,7 @@ describe('a topic of release 0.1.0', () => {
     const copies = () => cluster.record.chain.map(({ complete, replicas }) => (complete ?? replicas).length)
 
     cluster.start(1, releasedDisk())
+    assert.ok(cluster.apply({ do: 'setFeatureLevel', level: floorLevel }).ok)
     cluster.settle()
     cluster.produce(5)
     assert.equal(cluster.record.leaderEpoch, leaderEpoch, 'a start is no failover')
@@ -225,7 +226,6 @@ describe('a topic of release 0.1.0', () => {
     configure(wanted(3, 2))
     cluster.until('three copies of everything', () => copies().every(count => count === 3))
     cluster.produce(5)
-    assert.equal(metadata.featureLevel, namedReplicas)
     assert.equal(cluster.record.chain.length, 3, 'one roll')
     assert.ok(cluster.record.chain.slice(0, -1).every(({ checksum }) => checksum !== 0))
     for (const { chain } of cluster.members.values()) {

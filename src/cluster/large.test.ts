@@ -6,7 +6,7 @@ import type { Partition } from '../chain/segment.ts'
 import type { Steps } from '../io/steps.ts'
 import { redundancyOf, sealSettlesMs } from './redundancy.ts'
 import { groupsOf } from './segment-groups.ts'
-import { decodeMetadata, decodeTopicsInSteps, encodeMetadata, encodeMetadataInSteps } from './snapshot.ts'
+import { decodeMetadata, encodeMetadata, encodeMetadataInSteps } from './snapshot.ts'
 import { id, node } from './testing/cluster.ts'
 import { largeCluster } from './testing/large.ts'
 
@@ -38,9 +38,7 @@ describe('large metadata', () => {
       change()
       const encoded = run(steps, change)
       assert.ok(encoded.value.equals(atOnce))
-      const decoded = run(decodeTopicsInSteps(atOnce))
-      assert.deepEqual(decoded.value, decodeMetadata(atOnce).topics)
-      assert.deepEqual([encoded.pauses, decoded.pauses >= 3], [3, true])
+      assert.equal(encoded.pauses, 3)
     })
   }
 

@@ -4,11 +4,11 @@
  * the saved one, byte for byte.
  */
 
-import { newestFeatureLevel, security, tieredStorage, tooNew } from '../base/feature-levels.ts'
+import { newestFeatureLevel, tooNew } from '../base/feature-levels.ts'
 import type { LogIndex, NodeId, SegmentId, Term, TopicId } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import type { Partition, ReplicationConfig, Segment, SegmentState } from '../chain/segment.ts'
-import { type Steps, WorkSliceCounter } from '../io/steps.ts'
+import type { Steps } from '../io/steps.ts'
 import { decodeOrThrowCorrupt } from '../log/disk/whole-file.ts'
 import type { Snapshot } from '../raft/events.ts'
 import type { Membership } from '../raft/membership.ts'
@@ -16,7 +16,7 @@ import type { HardState } from '../raft/storage.ts'
 import type { QuotaEntityType } from '../security/quota.ts'
 import { listLimits, withLimits } from '../security/tenants.ts'
 import { readHead } from '../wire/compile.ts'
-import { decodeLongRecord, lazily, longRecordEncoder } from '../wire/long-records.ts'
+import { lazily, longRecordEncoder } from '../wire/long-records.ts'
 import {
   array,
   type Body,
@@ -258,31 +258,23 @@ export interface SavedMetadata {
   readonly state: Buffer
 }
 
+const stateVersion = metadataState.versions[1]
+const versionPrefix = Buffer.from([0, stateVersion])
+
 /** Encodes the state as a two-byte version followed by a `metadataState` structure. */
 export function encodeMetadata(metadata: Metadata): Buffer {
-  const { version, prefix } = formatOf(metadata)
-  return Buffer.concat([prefix, encodeRecord(metadataState, draftOf(metadata), version)])
+  return Buffer.concat([versionPrefix, encodeRecord(metadataState, draftOf(metadata), stateVersion)])
 }
 
-const longArrays = ['topics', 'partitions', 'chain']
-const longEncoders = new Map<number, ReturnType<typeof longRecordEncoder<typeof metadataState>>>()
+let encodeLong: ReturnType<typeof longRecordEncoder<typeof metadataState>> | undefined
 
 /**
  * Like `encodeMetadata`, but incremental. It encodes the state as of this call, so commands may be applied between the
  * steps.
  */
 export function encodeMetadataInSteps(metadata: Metadata): Steps<Buffer> {
-  const { version, prefix } = formatOf(metadata)
-  const encode = longEncoders.get(version) ?? longRecordEncoder(metadataState, version, longArrays)
-  longEncoders.set(version, encode)
-  return encode(prefix, draftOf(metadata))
-}
-
-function formatOf({ featureLevel }: Metadata): { readonly version: number; readonly prefix: Buffer } {
-  const version = featureLevel >= security ? 3 : featureLevel >= tieredStorage ? 2 : 1
-  const prefix = Buffer.alloc(2)
-  prefix.writeUInt16BE(version)
-  return { version, prefix }
+  encodeLong ??= longRecordEncoder(metadataState, stateVersion, ['topics', 'partitions', 'chain'])
+  return encodeLong(versionPrefix, draftOf(metadata))
 }
 
 export function decodeMetadata(encoded: Buffer): Metadata {
@@ -302,24 +294,6 @@ export function decodeMetadata(encoded: Buffer): Metadata {
   const decoded = { ...state, topics: topics.map(toTopic) }
   decodedOnce.set(encoded, decoded)
   return restore(decoded)
-}
-
-/** Incrementally decodes only the topics. The caller must have verified the checksum of `encoded`. */
-export function* decodeTopicsInSteps(encoded: Buffer): Steps<Map<TopicId, Topic>> {
-  const state = yield* decodeLongRecord(metadataState, versionOf(encoded), longArrays, encoded.subarray(2))
-  checkLevel(state)
-  const topics = new Map<TopicId, Topic>()
-  const meter = new WorkSliceCounter()
-  for (const row of state.topics) {
-    const topic = toTopic({ ...row, partitions: [] })
-    const partitions: Partition[] = []
-    for (const one of row.partitions) {
-      partitions.push(toPartition(one, wantedOf(topic, one.assignment)))
-      if (meter.isFullWith(1 + one.chain.length)) yield
-    }
-    topics.set(topic.id, { ...topic, partitions })
-  }
-  return topics
 }
 
 /** The request id of the last command whose outcome the snapshot remembers. */

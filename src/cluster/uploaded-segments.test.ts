@@ -198,11 +198,6 @@ describe('the object store of a cluster', () => {
     assert.deepEqual([restored.storeUrl, restored.era], ['s3://logs/tide', 3])
     assert.deepEqual([restored.nextSegmentId, restored.nextProducerId], [nextSegmentId + 1000, nextProducerId + 1000])
   })
-
-  it("changes the snapshot format only once tiered storage's feature level is set", () => {
-    assert.equal(encodeMetadata(new MetadataCluster().withNodes('').metadata).readUInt16BE(0), 1)
-    assert.equal(encodeMetadata(new Tiering().metadata).readUInt16BE(0), 2)
-  })
 })
 
 describe('a partition that was restored from the object store', () => {

@@ -558,7 +558,7 @@ const otherConfigs = [
     type: 'long',
     default: '10000',
     min: 100,
-    doc: 'The interval between metadata snapshots in the object store, while the metadata changes.',
+    doc: 'The interval between uploads of the metadata to the object store, while the metadata changes.',
   },
   {
     name: 'tidelog.store.object.bytes',

@@ -2,12 +2,10 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { newestFeatureLevel } from '../base/feature-levels.ts'
-import type { DiskId, LeaderEpoch, NodeId, Offset, TopicId } from '../base/ids.ts'
+import type { LeaderEpoch, Offset, TopicId } from '../base/ids.ts'
 import { Prng } from '../base/prng.ts'
 import { ropeOf } from '../base/rope.ts'
 import { inlineCompute } from '../broker/testing/inline-compute.ts'
-import { transactionTopicName } from '../cluster/commands.ts'
 import { brokerConfigs, topicSettings } from '../config/configs.ts'
 import { ManualClock } from '../io/testing/clock.ts'
 import { MemoryDisk } from '../io/testing/disk.ts'
@@ -319,29 +317,4 @@ test('__consumer_offsets still has reserved memory and journal space after a res
   const partition = again.topicByName('__consumer_offsets')?.partitions[0] as Partition
   assert.equal(partition.log.hasCommits, true)
   await again.close()
-})
-
-test('the transaction topic is not created while a node runs a release without transactions', async () => {
-  const engine = await open(new MemoryDisk())
-  const join = (featureLevel: number, incarnation: number) =>
-    engine.node.propose({
-      do: 'registerNode',
-      nodeId: 2 as NodeId,
-      diskId: 'd2'.repeat(16) as DiskId,
-      confirmed: incarnation - 1,
-      attempted: incarnation - 1,
-      incarnation,
-      featureLevel,
-    })
-  const makeTopic = () =>
-    engine.createTopic({ name: transactionTopicName, partitions: 1, replicationFactor: 1, configs: new Map() })
-  assert.ok((await join(5, 1)).ok)
-  const refused = await makeTopic()
-  assert.deepEqual(
-    [refused.error, 'message' in refused && refused.message],
-    ['INVALID_REQUEST', 'node 2 knows level 5 only'],
-  )
-  assert.ok((await join(newestFeatureLevel, 2)).ok)
-  assert.equal((await makeTopic()).error, 'NONE')
-  await engine.close()
 })

@@ -33,7 +33,7 @@ import { DiskBackedNodeStore } from '../node/node-disk.ts'
 import { recoverReplicas } from '../node/replicas-on-disk.ts'
 import { BrokerConfigStore } from './api/broker-config-store.ts'
 import { within } from './api/deadline.ts'
-import { Features, newGroups } from './api/features.ts'
+import { Features } from './api/features.ts'
 import { GroupConfigStore } from './api/group-config-store.ts'
 import { MetadataStore } from './api/metadata-store.ts'
 import { SecurityStore } from './api/security-store.ts'
@@ -51,7 +51,7 @@ import { whenAllVote } from './quorum.ts'
 import { damagedLogText, noteDamage, termLimitOf, withDamage } from './recovery/damaged-log.ts'
 import { watchDiscardedMetadata } from './recovery/discarded-metadata.ts'
 import { logLosses } from './recovery/log-losses.ts'
-import { knownAtStart, needsSnapshotAtStop } from './recovery/metadata-at-start.ts'
+import { knownAtStart, startsSlowly } from './recovery/metadata-at-start.ts'
 import { afterLostJournal, afterLostSeal, beginGenerationIfNeeded, noteSegmentId } from './recovery/new-generation.ts'
 import { DisasterRecovery } from './recovery/recovery.ts'
 import { RestoreSettler } from './recovery/restore/settler.ts'
@@ -458,7 +458,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     this.restore.close()
     this.services.all.stop()
     await this.services.all.handOver()
-    if (!this.#failed && needsSnapshotAtStop(this.node)) await this.#saveMetadataIfPossible()
+    if (!this.#failed && this.node.isRegistered && startsSlowly(this.node)) await this.#saveMetadataIfPossible()
     await Promise.all([this.services.all.close(), this.node.stop()])
     this.#gate.close()
     for (const topic of this.openTopics.all()) for (const partition of topic.partitions) partition.close()
@@ -473,8 +473,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     // previous process crashed.
     const isDirty = this.node.chain !== null && hasDirtyReplica(this.node.chain)
     const isClean = !this.#failed && !isDirty && (this.node.isRegistered || this.identity.wasStopped)
-    const hadWorkers = this.#settings.hostsWorkers === true && this.features.has(newGroups)
-    if ((isRelaxed || hadWorkers) && isClean) await this.#disk?.noteStop()
+    if ((isRelaxed || this.#settings.hostsWorkers === true) && isClean) await this.#disk?.noteStop()
   }
 
   /** On a full disk, the journal keeps the entries. */
@@ -527,7 +526,6 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
       identity,
       mayHaveLost: this.#store.findings.raftMayBeDamaged || this.#wasDamaged,
       report: event => this.#hooks.report(event),
-      warn: this.#lossDeps.warn,
       clock: this.io.clock,
       node: () => this.node,
       propose: (command, requestId) => this.metadata.propose(command, requestId),

@@ -1,7 +1,6 @@
 /** Requests whose commands reach the controller late get the response that they would have got in time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { security } from '../base/feature-levels.ts'
 import { apart, errorIn } from '../broker/testing/test-broker.ts'
 import { type TimedCluster, timedCluster } from '../broker/testing/timed-cluster.ts'
 import { rememberedOutcomesMax } from '../cluster/metadata.ts'
@@ -33,7 +32,6 @@ test('a delayed admin request takes effect once, even after the metadata has for
   await using all = await timedCluster(3)
   await all.create(3)
   const { ask, engine } = apart(all.cluster.node(2))
-  await engine.node.propose({ do: 'setFeatureLevel', level: security })
   const quota = {
     entity: [{ entityType: 'client-id', entityName: 'c' }],
     ops: [{ key: 'producer_byte_rate', value: 1000, remove: false }],

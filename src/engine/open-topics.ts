@@ -20,7 +20,7 @@ import type { BrokerEvent } from './api/events.ts'
 import type { Topic } from './api/storage.ts'
 import { Partition } from './partition/partition.ts'
 import type { PartitionDeps } from './partition/state.ts'
-import { listOf } from './recovery/restored-node.ts'
+import { listOf } from './recovery/missing-records.ts'
 import { isTieredTopic } from './tiering/upload-queue.ts'
 
 export interface OpenTopicRegistryDeps {

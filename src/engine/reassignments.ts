@@ -3,7 +3,6 @@
  * current writer. The controller then moves the replicas in the background (`cluster/control/controller.ts`).
  */
 
-import { elastic } from '../base/feature-levels.ts'
 import type { NodeId, TopicId } from '../base/ids.ts'
 import { type PartitionId, unsealed } from '../chain/segment.ts'
 import type { Command } from '../cluster/commands.ts'
@@ -13,8 +12,6 @@ import { placeNextSegment } from '../node/next-segment.ts'
 import type { Node } from '../node/node.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
 import type { ChangeOutcome } from './api/change-outcome.ts'
-import { nodesText } from './api/cluster-findings.ts'
-import { outdatedNodes } from './api/propose-at-level.ts'
 import type { Election, PartitionReassignment, Storage } from './api/storage.ts'
 
 export interface ReplicaMovesDeps {
@@ -61,8 +58,6 @@ export async function unassign({ node, propose }: ReplicaMovesDeps, topicId: Top
     const { metadata } = node()
     const topic = metadata.topics.get(topicId)
     if (topic === undefined || topic.isDeleting) return isGone
-    const old = outdatedNodes(metadata, elastic)
-    if (old.length > 0) return { error: 'UNSUPPORTED_VERSION', message: `upgrade ${nodesText(old)} first` }
     const outcome = await propose({ do: 'unassignReplicas', topicId, version: topic.version })
     if (outcome.ok) return done
     if (outcome.error !== 'STALE') return { error: kafkaError(outcome), message: outcome.message }

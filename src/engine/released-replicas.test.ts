@@ -72,7 +72,6 @@ class OneNode {
     const range = { object: `p1-1-${at}`, position: 64, length, base, end: end as Offset, crc, etag: '' }
     const about = () => ({ topicId: this.topic.id, partition: 0, version: this.record.version, segment: segment.id })
     const { node } = this.node.engine
-    if (node.metadata.featureLevel < 5) await node.propose({ do: 'setFeatureLevel', level: 5 })
     assert.ok((await node.propose({ do: 'setArchived', ...about(), archive: [range] })).ok)
     if (isReleased) assert.ok((await node.propose({ do: 'releaseCopies', ...about() })).ok)
   }

@@ -5,7 +5,6 @@
 
 import { BackupService } from '../backup/backups.ts'
 import type { SnapshotDisk } from '../backup/snapshot-disk.ts'
-import { diskless } from '../base/feature-levels.ts'
 import type { NodeId, SegmentId } from '../base/ids.ts'
 import type { Command } from '../cluster/commands.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
@@ -20,7 +19,6 @@ import type { Node } from '../node/node.ts'
 import { ByteRateLimiter } from '../objects/byte-rate-limiter.ts'
 import type { BrokerEvent } from './api/events.ts'
 import type { Holds } from './api/holds.ts'
-import { outdatedNodes } from './api/propose-at-level.ts'
 import type { RemoteReplicas, Topic } from './api/storage.ts'
 import { Compactor } from './compaction/compactor.ts'
 import { DisklessService } from './diskless/diskless.ts'
@@ -34,7 +32,6 @@ import { MinInsyncUpdater, type MinInsyncUpdaterDeps } from './min-insync-update
 import type { OpenTopicRegistry } from './open-topics.ts'
 import { RetentionScheduler } from './retention-scheduler.ts'
 import { lostObjects } from './rewriting/lost-objects.ts'
-import { mergePermission } from './rewriting/merge-level.ts'
 import { SegmentMerger } from './rewriting/merger.ts'
 import type { SegmentRewriteDeps } from './rewriting/rewrite.ts'
 import type { EngineHooks, EngineIo, EngineSettings } from './settings.ts'
@@ -88,16 +85,13 @@ export class BackgroundServices {
     const corruptSegments = () => this.integrity.corruptReplicas().map(({ segment }) => segment)
     this.diskless = this.tiering && openDiskless(this.tiering, deps, corruptSegments)
     replicas.cacheWatcher = this.diskless
-    const rollMs = () => this.tiering?.deps.settings.rollMs ?? -1
-    const mayMerge = mergePermission(clock, () => node().metadata, rollMs)
-    const rewriting = this.tiering === null ? undefined : rewritingIn(this.tiering, topics, mayMerge)
+    const rewriting = this.tiering === null ? undefined : rewritingIn(this.tiering, topics)
     if (rewriting !== undefined) this.tiering?.addTask(new SegmentMerger(rewriting))
     const isAmidBackups = () => this.backups.idleMs < backupsApartMs(settings.erasure?.withinMs ?? 0)
     this.compactor = new Compactor({
       ...shared,
       rewriting,
       isAmidBackups,
-      mayMerge,
       holds: deps.holds.compaction,
       settings: settings.compaction,
       erasureWaitMs: waitMsOf(settings),
@@ -187,8 +181,7 @@ export class BackgroundServices {
   /** Returns why diskless topics (`tidelog.flush=store`) are not possible in this cluster, or null if they are. */
   async whyNotStored(): Promise<string | null> {
     if (this.diskless === null) return 'this broker has no object store; start it with --store'
-    const outdated = outdatedNodes(this.#deps.node().metadata, diskless)
-    return outdated.length > 0 ? `upgrade these nodes first: ${outdated.join(', ')}` : this.diskless.whyUnfit()
+    return this.diskless.whyUnfit()
   }
 
   /** Closes diskless topics, tiered storage and backups. If `isClean`, it first uploads the newest metadata. */
@@ -226,11 +219,7 @@ function openDiskless(
   return opened
 }
 
-function rewritingIn(
-  { deps, snapshots }: Tiering,
-  topics: OpenTopicRegistry,
-  mayMerge: () => boolean,
-): SegmentRewriteDeps {
+function rewritingIn({ deps, snapshots }: Tiering, topics: OpenTopicRegistry): SegmentRewriteDeps {
   const { clock, lifetime, settings } = deps
   const pace = new ByteRateLimiter(
     clock,
@@ -241,7 +230,7 @@ function rewritingIn(
     ...topic.settings,
     segmentMs: topics.settingsOf(topic.configs).segmentMs,
   })
-  return { ...deps, pace, mayMerge, configuredSettingsOf, isOpen: () => snapshots.isOpen }
+  return { ...deps, pace, configuredSettingsOf, isOpen: () => snapshots.isOpen }
 }
 
 function openTiering(deps: BackgroundServicesDeps): Tiering | null {

@@ -1,7 +1,6 @@
 /** The internal topics follow the number of nodes that a drain leaves. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { elastic, shrinking } from '../base/feature-levels.ts'
 import type { NodeId } from '../base/ids.ts'
 import { replicationFactorDefault } from '../broker/request/replica-placement.ts'
 import { errorIn } from '../broker/testing/test-broker.ts'
@@ -51,16 +50,13 @@ test('the configs of a topic can still be changed after the removal of a node th
   assert.equal(await world.any.engine.configureTopic(id, version, new Map(configs).set('retention.ms', '9000')), 'NONE')
 })
 
-test('a drain raises the feature level only if it lowers the replication of the internal topics', async () => {
+test('a drain is refused for the replication factor of a topic, but not for that of the internal topics', async () => {
   await using world = await withInternalTopics(4)
-  const { metadata } = world.any.engine.node
   await world.change(4, 'drain')
   await world.create('t', 3)
   assert.match((await world.change(3, 'drain')).message ?? '', /replicas of t; .* NAME --replication-factor 2$/)
-  assert.equal(metadata.featureLevel, elastic)
   await world.any.engine.replicate(world.topic('t').id, 2)
   assert.equal((await world.change(3, 'drain')).message, null)
-  assert.equal(metadata.featureLevel, shrinking)
 })
 
 test('a drain is refused while the brokers’ min.insync.replicas would stop offset commits', async () => {

@@ -263,7 +263,6 @@ it('a link copies nanosecond timestamps unchanged, and they survive compaction a
   log.add(updateBatchCrc(batch))
   await w.copy(log)
   assert.deepEqual(await w.batches(), log.batches.map(withoutEpoch))
-  assert.equal(w.member().engine.node.metadata.featureLevel, 14)
   await w.node.seal()
   await w.until('a compaction', async () => (await w.node.read()).join() === 'b=b,a=null,c=2')
   await restart(w)

@@ -108,7 +108,6 @@ describe('a link from another cluster', () => {
       /^t: not all of its configs are copied.*segment\.bytes.*vendor\.own.*remote\.copy\.lag\.ms has no effect.*\nu is not copied: .*its copy is kept$/,
     )
     assert.ok(w.topic('u'))
-    assert.equal(w.member().engine.node.metadata.featureLevel, 13)
   })
 
   it('refuses to copy into an existing unlinked topic, or from the target cluster itself', async () => {
@@ -124,7 +123,6 @@ describe('a link from another cluster', () => {
     w.source.clusterId = w.member().engine.clusterId
     assert.equal(await w.copier().run(), 'stopped')
     assert.equal(w.reports[1], 't is not copied: the source is this cluster')
-    assert.ok(w.member().engine.node.metadata.featureLevel < 13)
   })
 
   it('refuses copy and promotion requests from a user who has only the WRITE permission', async () => {

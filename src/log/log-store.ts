@@ -322,7 +322,6 @@ export class LogStore {
     this.readAhead?.close()
     await Promise.all([this.eraser.close(), this.sealFiller.close(), this.flusher.stop()])
     await this.straight.close()
-    if (this.#journal !== null) for (const log of this.#partitions) log.flush.giveHeld()
     await this.#journal?.close()
     await this.#reserve.close()
     await this.files.close()

@@ -3,7 +3,6 @@
  * performs its effects in order. Produce requests come with a callback that receives their result. All other effects go
  * to the disk, to peers, or to the metadata as proposals.
  */
-import { recordedCuts } from '../base/feature-levels.ts'
 import type { NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { invariant, unreachable } from '../base/invariant.ts'
 import {
@@ -28,7 +27,6 @@ import type { PartitionId, Placement, SealReason } from '../chain/segment.ts'
 import type { ChainSettings } from '../chain/settings.ts'
 import type { ThrottleSide } from '../cluster/broker-configs.ts'
 import type { Command } from '../cluster/commands.ts'
-import { needsLevelForCuts } from '../cluster/cuts.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { HeldPeerMessages } from './held-messages.ts'
 import type { NodeObserver, NodePorts } from './ports.ts'
@@ -58,7 +56,6 @@ export interface ChainDriverOptions {
 
 /** The request id of produce requests with acks=0, which have no callback. Their results are discarded. */
 const noToken = 0
-const setFeatureLevelTimeoutMs = 5000
 
 export class ChainDriver {
   readonly #options: ChainDriverOptions
@@ -69,7 +66,6 @@ export class ChainDriver {
   readonly #heldMessages: HeldPeerMessages
   readonly #queuedEvents: ChainEvent[] = []
   #isStepping = false
-  #isRaisingFeatureLevel = false
   #lastToken = noToken
   readonly #produceCallbacks = new Map<number, OnResult>()
 
@@ -278,22 +274,11 @@ export class ChainDriver {
 
   /**
    * Proposes a metadata command. `removeReplica` is held back until the segment's files are deleted, because on a
-   * standalone broker only the metadata records that they exist. A recovery with a cut waits until the feature level
-   * lets the metadata record it. The state machine gets no outcome meanwhile, and retries.
+   * standalone broker only the metadata records that they exist.
    */
   #propose(proposal: number, command: ChainCommand): void {
     const hasFiles = command.do === 'removeReplica' && this.#ports.store.hasFiles(command.segment)
-    const isCut = command.do === 'completeRecovery' && command.isCut === true
-    if (isCut && needsLevelForCuts(this.#options.node.metadata)) this.#raiseFeatureLevelForCuts()
-    else if (!hasFiles) this.#options.propose(proposal, command)
-  }
-
-  #raiseFeatureLevelForCuts(): void {
-    if (this.#isRaisingFeatureLevel) return
-    this.#isRaisingFeatureLevel = true
-    this.#options.node.request({ do: 'setFeatureLevel', level: recordedCuts }, setFeatureLevelTimeoutMs, () => {
-      this.#isRaisingFeatureLevel = false
-    })
+    if (!hasFiles) this.#options.propose(proposal, command)
   }
 
   #completeProduce(token: number, result: ProduceResult): void {

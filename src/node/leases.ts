@@ -9,7 +9,6 @@
  * Both messages also carry what the nodes know of their slowness (`conditions/`).
  */
 
-import { longLeases } from '../base/feature-levels.ts'
 import type { NodeId, TopicId } from '../base/ids.ts'
 import type { Peer } from '../chain/messages.ts'
 import type { Space } from '../cluster/control/disk-relief.ts'
@@ -27,7 +26,6 @@ import {
 } from '../cluster/control/liveness.ts'
 import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
 import { nodesWith } from '../cluster/control/sickness.ts'
-import { noDisk } from '../cluster/peer-records.ts'
 import type { ClusterConditions } from './conditions/conditions.ts'
 import { RelapseBackoff } from './conditions/relapse-backoff.ts'
 import type { PartitionTrafficMeter } from './load-meter.ts'
@@ -152,9 +150,7 @@ export class NodeLeases {
     const wantedMs = isNeeded ? Math.floor(factor * liveness.sessionMs) : 0
     const isWaitedOut = longestMs > newMs && nowMs - this.#length.sinceMs >= grantedMs(liveness, longestMs)
     if (wantedMs === newMs && !isWaitedOut) return
-    if (metadata.featureLevel >= longLeases) this.#proposals.tell({ do: 'setLeaseLength', version, newMs: wantedMs })
-    else if ([...metadata.nodes.values()].every(one => one.featureLevel >= longLeases || one.diskId === noDisk))
-      this.#proposals.tell({ do: 'setFeatureLevel', level: longLeases })
+    this.#proposals.tell({ do: 'setLeaseLength', version, newMs: wantedMs })
   }
 
   /**

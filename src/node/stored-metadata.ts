@@ -7,7 +7,6 @@
  * This class only tracks positions. The leader's uploader (`engine/tiering/metadata-log.ts`) talks to the store.
  */
 import { TidelogError } from '../base/errors.ts'
-import { diskless } from '../base/feature-levels.ts'
 import type { NodeId } from '../base/ids.ts'
 import type { Command } from '../cluster/commands.ts'
 import type { Metadata } from '../cluster/metadata.ts'
@@ -233,7 +232,6 @@ export class MetadataUploadTracker {
 }
 
 /** Whether clients were promised that the cluster survives the loss of all disks. */
-export function isDurableInStore({ topics, featureLevel, isStateless }: Metadata): boolean {
-  if (featureLevel < diskless) return false
+export function isDurableInStore({ topics, isStateless }: Metadata): boolean {
   return isStateless || [...topics.values()].some(({ replication }) => replication.flush === 'store')
 }

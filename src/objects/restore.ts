@@ -8,7 +8,7 @@
  * node still uploads, or that an abandoned restore left, are never mistaken for objects of the new cluster generation.
  */
 
-import { recordedCuts, tieredStorage } from '../base/feature-levels.ts'
+import { floorLevel } from '../base/feature-levels.ts'
 import { type DiskId, type NodeId, noTopicId, type Offset } from '../base/ids.ts'
 import { withCut } from '../chain/cuts.ts'
 import {
@@ -209,7 +209,7 @@ export function restoredMetadata(snapshot: Metadata, options: RestoreOptions): R
   const skipped = skippedBetween(snapshot.era, era)
   const metadata = new Metadata()
   const needsCuts = !isLossless && snapshot.byName.has(offsetsTopicName)
-  metadata.featureLevel = Math.max(snapshot.featureLevel, needsCuts ? recordedCuts : tieredStorage)
+  metadata.featureLevel = Math.max(snapshot.featureLevel, floorLevel)
   metadata.applied = snapshot.applied + 1
   metadata.nextSegmentId = snapshot.nextSegmentId + skipped
   metadata.nextProducerId = snapshot.nextProducerId + skipped

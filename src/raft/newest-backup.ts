@@ -8,7 +8,6 @@
  */
 import type { NodeId, Term } from '../base/ids.ts'
 import { lastIndex, lastTerm } from './log.ts'
-import { votersOf } from './membership.ts'
 import type { PreVote } from './messages.ts'
 import { membershipOf, type Raft } from './state.ts'
 
@@ -58,8 +57,4 @@ export function compareBackups(raft: Raft, request: PreVote): void {
     backups.awaited.push(nodeId)
     backups.ticksLeft = backups.periodTicks + campaignTicks(raft)
   }
-  // A voter of release 0.8.0 or earlier outlasts nobody, so its older log could win while this member waits for a learner.
-  if (request.choosesBackup) return
-  const voters = votersOf(membershipOf(raft))
-  backups.awaited = backups.awaited.filter(other => voters.some(voter => voter.nodeId === other))
 }

@@ -260,13 +260,3 @@ export function requestHeaderVersion(api: Api, version: number): 1 | 2 {
 export function responseHeaderVersion(api: Api, version: number): 0 | 1 {
   return api.key !== apis.apiVersions.key && isFlexible(api.response, version) ? 1 : 0
 }
-
-/** The APIs that nodes pass on to each other, and of which release 0.7.0 lacks the newest version. */
-const newerThan070: ReadonlySet<number> = new Set(
-  [apis.txnOffsetCommit, apis.deleteGroups, apis.streamsGroupHeartbeat, apis.streamsGroupDescribe].map(
-    ({ key }) => key,
-  ),
-)
-
-/** The newest version of the API that a node of release 0.7.0 serves too. */
-export const commonVersionOf = ({ key, versions }: Api): number => versions[1] - Number(newerThan070.has(key))

@@ -305,13 +305,6 @@ export function elementWriter(message: Message, version: number, name: string): 
   return { type, write: versions[version] }
 }
 
-/** Like `memberWriters`, for reading. */
-export function memberReaders(struct: StructNode, target: Target, name: string | undefined) {
-  if (name === undefined) return { before: structReader(struct, target), after: () => ({}), element: null }
-  const { first, element, rest } = splitAt(struct, target, name)
-  return { before: structReader(first, target, false), after: structReader(rest, target), element }
-}
-
 function splitAt(struct: StructNode, target: Target, name: string) {
   const at = struct.fields.findIndex(field => field.name === name && isInPlace(field, target))
   const type = struct.fields[at]?.type

@@ -1,12 +1,11 @@
 /**
- * Encodes and decodes schema-defined structures with very long arrays in steps, so that the event loop can run in
+ * Encodes schema-defined structures with very long arrays in steps, so that the event loop can run in
  * between. The bytes are the same as those of `encodeRecord`.
  */
-import { flattenRope, ropeOf } from '../base/rope.ts'
+import { flattenRope } from '../base/rope.ts'
 import { type Steps, WorkSliceCounter } from '../io/steps.ts'
-import { memberReaders, memberWriters } from './compile.ts'
-import type { Body, Draft, Message, StructNode } from './messages/schema.ts'
-import { WireReader } from './reader.ts'
+import { memberWriters } from './compile.ts'
+import type { Draft, Message, StructNode } from './messages/schema.ts'
 import { WireWriter } from './writer.ts'
 
 /**
@@ -91,34 +90,4 @@ function* joined(pieces: readonly Buffer[]): Steps<Buffer> {
     yield
   }
   return whole
-}
-
-/** Like `decodeRecord`, but in steps. `path` is as for `longRecordEncoder`. */
-export function* decodeLongRecord<M extends Message>(
-  table: M,
-  version: number,
-  path: readonly string[],
-  bytes: Buffer,
-): Steps<Body<M>> {
-  const from = new WireReader(ropeOf(bytes), Number.POSITIVE_INFINITY)
-  const body = yield* rowReader(table.body, version, path)(from, new WorkSliceCounter())
-  from.finish()
-  return body as Body<M>
-}
-
-type RowReader = (from: WireReader, meter: WorkSliceCounter) => Steps<unknown>
-
-function rowReader(struct: StructNode, version: number, [name, ...deeper]: readonly string[]): RowReader {
-  const { before, after, element } = memberReaders(struct, { version, flexible: true }, name)
-  const readElement = element === null ? null : rowReader(element, version, deeper)
-  return function* (from, meter) {
-    const first = before(from)
-    if (name === undefined || readElement === null) return first
-    const elements: unknown[] = []
-    for (let left = from.lengthCompact(); left > 0; left--) {
-      elements.push(yield* readElement(from, meter))
-      if (meter.isFullWith(1)) yield
-    }
-    return Object.assign(first as Row, { [name]: elements }, after(from))
-  }
 }

@@ -54,16 +54,18 @@ describe('tidelog store', { timeout: 180_000 }, () => {
     assert.match(stderr, /does not delete objects \(AccessDenied/)
     await using dir = await tempDir()
     const options = { dataDir: join(dir.path, 'data'), httpPort: 0, set: quick, flags: ['--store', s3.storeUrl] }
-    await using tidelog = await Tidelog.start({ ...options, env: s3Environment })
-    const cli = new Cli(tidelog.address)
     let topics = 0
+    // Each start uploads a snapshot, and the fourth displaces one.
     await eventually(60_000, 'a failed delete of a metadata snapshot', async () => {
-      await cli.run(['topic', 'create', `t${topics++}`, '--partitions', '1'])
+      await using tidelog = await Tidelog.start({ ...options, env: s3Environment })
+      await new Cli(tidelog.address).run(['topic', 'create', `t${topics++}`, '--partitions', '1'])
       const metrics = await (await fetch(`http://127.0.0.1:${tidelog.httpPort}/metrics`)).text()
-      return /^tidelog_store_failed_deletes_total [1-9]/m.test(metrics) && /^tidelog_store_versioned 1$/m.test(metrics)
+      if (!/^tidelog_store_failed_deletes_total [1-9]/m.test(metrics)) return false
+      assert.match(metrics, /^tidelog_store_versioned 1$/m)
+      await tidelog.logs(/does not delete objects \(AccessDenied/)
+      await tidelog.logs(/keeps deleted objects as noncurrent versions/)
+      return true
     })
-    await tidelog.logs(/does not delete objects \(AccessDenied/)
-    await tidelog.logs(/keeps deleted objects as noncurrent versions/)
   })
 
   it('`check` detects an S3 server without conditional puts, and tiered storage still works on it', async () => {

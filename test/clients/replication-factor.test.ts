@@ -39,7 +39,6 @@ it("a topic's replication factor can be raised and lowered, and a node that join
   await cli.text(words('topic config orders --replication-factor 3'))
   await eventually(30_000, 'three replicas', () => isHealthy(cluster))
   assert.ok(ordersIn(cluster).partitions.every(({ replicas }) => replicas.length === 3))
-  assert.equal(cluster.broker(1).engine.node.metadata.featureLevel, 1)
 
   const added = await cluster.add()
   await eventually(30_000, 'the share of the new node', () => hasShare(cluster, added))

@@ -31,14 +31,19 @@ async function loseAndRestore(options: TidelogOptions, store: string): Promise<v
     const configEntries = [{ name: 'remote.storage.enable', value: 'true' }]
     await admin.createTopics({ topics: [{ topic: 'clicks', numPartitions: 2, configEntries }] })
     await admin.createTopics({ topics: [{ topic: 'on-disk-only' }, { topic: 'uncounted' }] })
+    await admin.disconnect()
+    await send(tidelog, 'on-disk-only', ['one', 'two'])
+    await tidelog.stop()
+  }
+  {
+    // The start uploads a snapshot, whose high watermarks the restore reports.
+    await using tidelog = await Tidelog.start(options)
     // In two segments each.
     for (const partition of [0, 1]) await send(tidelog, 'clicks', values.slice(0, 200), partition)
     await whenStored(store, { clicks: 400 })
     for (const partition of [0, 1]) await send(tidelog, 'clicks', values.slice(200), partition)
-    await send(tidelog, 'on-disk-only', ['one', 'two'])
     await commit(tidelog, 'readers', 'clicks', [490, 500])
     await commit(tidelog, 'others', 'on-disk-only', [2])
-    await admin.disconnect()
     await whenStored(store, { clicks: 1000, __consumer_offsets: 3 })
     await tidelog.kill()
   }

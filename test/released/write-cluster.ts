@@ -74,7 +74,6 @@ async function fillCluster(): Promise<void> {
   await leaveTransactionOpen()
   await readAs(first, 'readers', 'plain', 3)
   await readAs(first, 'billing', 'tiered', 8)
-  // It reads snapshots, which are rare from feature level 11 on.
   await whenStored(join(dir.path, 'store'), { tiered: 18, __consumer_offsets: await offsetsLogged() })
   await leaveLevel13(first, { program })
   await leaveLevel14(first.httpPort)

@@ -90,7 +90,7 @@ export async function readAs(tidelog: Doors, groupId: string, topic: string, cou
   return seen.sort()
 }
 
-/** The topics of the newest snapshot in the store, and of the log that follows it once a merge has raised the feature level. */
+/** The topics of the newest snapshot in the store, and of the log that follows it. */
 async function copiedTopics(folder: string): Promise<readonly Topic[]> {
   const store = await openStore(folder, s3Environment)
   assert.ok(store)

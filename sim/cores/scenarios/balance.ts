@@ -6,7 +6,7 @@ import { coolDownMs } from '../../../src/cluster/control/balancer.ts'
 import { loadOf } from '../../../src/cluster/node-load.ts'
 import type { ClusterScenario } from '../run.ts'
 import { type Stage, story } from './stage.ts'
-import { drain, raiseLevel } from './voters.ts'
+import { drain } from './voters.ts'
 
 const partitions = 12
 const quiet = { producers: 0, followers: 0, samplers: 0, producerPauseMs: 400 }
@@ -42,7 +42,6 @@ const drains = story(
   stage => {
     const { cluster, prng } = stage
     stage.begin()
-    raiseLevel(stage)
     const nodeId = stage.writer
     drain(stage, nodeId)
     if (prng.chance(0.5)) cluster.leader?.transfer(prng.pick(stage.allNodes))

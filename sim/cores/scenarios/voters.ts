@@ -1,9 +1,7 @@
 /**
- * Scenarios in which voters drain, crash and are removed. From feature level 10 on, three or five nodes vote and the
- * others are learners.
+ * Scenarios in which voters drain, crash and are removed. Three or five nodes vote, and the others are learners.
  */
 
-import { elastic } from '../../../src/base/feature-levels.ts'
 import type { NodeId } from '../../../src/base/ids.ts'
 import type { Command } from '../../../src/cluster/commands.ts'
 import { defaultControllerSettings } from '../../../src/cluster/control/controller.ts'
@@ -23,11 +21,6 @@ export function carryOut(stage: Stage, command: Command, isDone: () => boolean):
     if (!isDone()) stage.cluster.leader?.propose(command, () => {})
     return isDone()
   })
-}
-
-export function raiseLevel(stage: Stage): void {
-  const { witness } = stage.cluster
-  carryOut(stage, { do: 'setFeatureLevel', level: elastic }, () => witness.reference.featureLevel >= elastic)
 }
 
 export function drain(stage: Stage, nodeId: NodeId): void {
@@ -52,7 +45,6 @@ function expectVoters(stage: Stage, count: number, without: readonly NodeId[] = 
 function begin(stage: Stage): NodeId[] {
   stage.begin()
   expectVoters(stage, stage.allNodes.length)
-  raiseLevel(stage)
   return expectVoters(stage, stage.allNodes.length < 5 ? 3 : 5)
 }
 
@@ -161,7 +153,6 @@ const grows = story(
   stage => {
     const { cluster } = stage
     stage.begin()
-    raiseLevel(stage)
     const second = cluster.add()
     stage.until('the second node is a learner', () => membersOf(stage, 'learner').includes(second))
     stage.wait(500)

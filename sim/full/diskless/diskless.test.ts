@@ -159,7 +159,6 @@ test('a diskless topic cannot be created on an object store without atomic condi
   const outcome = await ground.finish(engine.createTopic({ name: 'a', partitions: 1, replicationFactor: 1, configs }))
   assert.equal(outcome.error, 'INVALID_CONFIG')
   assert.match('message' in outcome ? String(outcome.message) : '', /does not put new objects atomically/)
-  assert.ok(engine.node.metadata.featureLevel < 11)
 })
 
 test('moving the leader of a diskless partition delays an append by less than 1.5 s', async () => {

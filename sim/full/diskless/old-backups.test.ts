@@ -58,7 +58,6 @@ class BackedUp extends Cluster {
   }
 
   async merge(): Promise<void> {
-    await this.allowMerges()
     await this.segments(...'z'.repeat(17))
     await this.untilDeleted()
   }

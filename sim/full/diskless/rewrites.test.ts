@@ -163,9 +163,6 @@ test('merged segments of a tiered topic keep their replicas, so disabling tiered
   await cluster.begin(tiered)
   const offset = await cluster.write('first', '1', of(2))
   const shown = `first=1 ${await writeSlowly(cluster)}`
-  await cluster.run.pass(3000)
-  assert.equal(cluster.sealed.length, 17, 'no merge raises the feature level just after a start')
-  await cluster.allowMerges()
   await cluster.until('16 have become one', () => cluster.sealed.length === 2 && cluster.isTidy)
   assert.deepEqual([cluster.objects.length, cluster.sealed[0]?.complete?.length], [2, 3])
   await cluster.configure({ 'remote.storage.enable': 'false' })
@@ -186,7 +183,6 @@ test('segments without local replicas are merged in the object store, even while
   cluster.run.kill(absent)
   await cluster.run.pass(5000)
   await cluster.configure({ 'local.retention.ms': '0' })
-  await cluster.allowMerges()
   await cluster.until('16 have become one', () => cluster.sealed.length === 2)
   assert.deepEqual(cluster.sealed[0]?.replicas, [])
   cluster.run.start(absent)
@@ -197,7 +193,6 @@ test('segments without local replicas are merged in the object store, even while
 test('raising segment.ms merges old segments, and a restore finds their records and open transactions', async () => {
   using cluster = new Cluster(false)
   await cluster.begin({ ...tiered, 'segment.ms': '3000' })
-  await cluster.allowMerges()
   await cluster.write('early', 'aborted', inTransaction(2))
   await cluster.moveLeader()
   for (const value of '123') {
@@ -226,7 +221,6 @@ for (const [place, configs] of Object.entries({ 'on disks': {}, 'in the store': 
   test(`leader changes leave no empty segments in a compacted topic ${place}`, async () => {
     using cluster = new Cluster(false)
     await cluster.begin({ ...compacted, ...configs })
-    await cluster.allowMerges()
     const epochs: number[] = []
     for (const key of 'akkkkbkkkkkk') {
       await cluster.write(key, String(epochs.length))
@@ -268,7 +262,6 @@ for (const [kind, local] of Object.entries({ with: '-2', without: '0' })) {
     }
     await cluster.run.pass(3000)
     cluster.bucket.lose(String([...cluster.bucket.objects.keys()].find(key => parsePartitionKey(key)?.base === 0)))
-    await cluster.allowMerges()
     await cluster.until('the second pair is merged', () => String(cluster.sealed.map(({ base }) => base)) === '0,1,2,4')
   })
 }
@@ -286,7 +279,6 @@ for (const [kind, local] of Object.entries({ with: '-2', without: '0' })) {
     }
     await cluster.finish(cluster.partition.deleteRecords(1 as Offset))
     await cluster.run.pass(3000)
-    await cluster.allowMerges()
     await cluster.until('three have become one', () => cluster.sealed.length === 2 && cluster.isTidy)
     await cluster.moveLeader()
     const offsets = []
@@ -317,7 +309,6 @@ test('an old disk that rejoins after segment merges saves only records whose off
   await cluster.until('it has a leader again', () => true)
   await sealEach('234')
   await cluster.configure({ 'local.retention.ms': '0' })
-  await cluster.allowMerges()
   await cluster.until('two pairs are merged', () => String(cluster.sealed.map(({ base }) => base)) === '0,2,4')
   run.kill(nodeId)
   await rejoinRefused(run, nodeId, files)

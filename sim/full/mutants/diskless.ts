@@ -155,7 +155,7 @@ export const disklessMutants = [
   },
   planted('rewrites-wiped', 'deletes a replaced object before its replacement is in the stored metadata', {
     file: 'src/engine/tiering/cleaner.ts',
-    find: ' && this.#snapshots.everySnapshotHas(applied)',
+    find: ' && this.#snapshots.hasCommands(applied)',
     replace: '',
   }),
 ]

@@ -77,8 +77,8 @@ export const statelessMutants = [
     edits: [
       {
         file: 'src/engine/tiering/metadata-snapshots.ts',
-        find: 'return this.#deps.node().stored.has(applied)',
-        replace: 'return true',
+        find: ' && this.#deps.node().stored.has(applied)',
+        replace: '',
       },
     ],
   },

@@ -3,7 +3,6 @@
  * whatever happens to the disks.
  */
 
-import { merges } from '../../../src/base/feature-levels.ts'
 import type { Prng } from '../../../src/base/prng.ts'
 import { loadIdentity, type NodeIdentity } from '../../../src/cluster/identity.ts'
 import type { Journal } from '../../../src/cluster/journals.ts'
@@ -12,7 +11,6 @@ import type { Topic } from '../../../src/cluster/state/topics.ts'
 import { compactionSettings } from '../../../src/config/compaction-settings.ts'
 import { tieringSettings } from '../../../src/config/tiering-settings.ts'
 import { isUndecided } from '../../../src/engine/api/faults.ts'
-import { raiseLevel } from '../../../src/engine/api/propose-at-level.ts'
 import { MemoryDisk } from '../../../src/io/testing/disk.ts'
 import { FileSystem } from '../../../src/io/testing/file-system.ts'
 import { fairWeather, type SimulatedBucket, type StoreRequest } from '../../../src/io/testing/object-store.ts'
@@ -403,7 +401,6 @@ async function mergeTiered(run: NodesRun): Promise<void> {
     if (!(await run.poll(isDone, 100, takeoverLimitMs)) && !run.isBroken) run.broken('no merge', `${kind} replicas`)
   }
   const disturb = troubles([disturbRewrite, disturbRewrite, wipeInRewrite, anyFault, badWeather], 4)
-  await run.complete(raiseLevel(run.engines[0]!.node, merges), takeoverLimitMs)
   // Full segments and those of rotating writers are not merged, and only the main topic is written until the end.
   await set('tidelog.segment.records', '1000000', [topicName])
   await set('tidelog.segment.writer', 'sticky', [topicName])
@@ -516,7 +513,6 @@ export const disklessScenarios: readonly NodesScenario[] = [
     title: 'tiered storage is turned on and off for a compacted topic, under faults of nodes and of the store',
     ...{ storeShare: 1, isUnhurried: true, hasTable: true },
     run: async run => {
-      await run.complete(raiseLevel(run.engines[0]!.node, merges), takeoverLimitMs)
       await run.pass(1000 * run.prng.float())
       await switchTiering(run)
       await troubles([disturbRewrite, anyFault, badWeather, switchTiering], 5)(run)

@@ -19,11 +19,13 @@ test('nodes join a cluster under faults, and are found again after their address
 test('a join with the id of a running node is refused, and changes no metadata', async () => {
   const run = new NodesRun(1, { isUnhurried: true })
   await run.begin(true)
+  await run.pass(2000)
+  const peers = [...run.metadata!.peers]
   const joiner = new Joiner(run, 2 as NodeId)
   joiner.start()
   await run.until(() => joiner.refusal !== null, 10_000)
   assert.match(joiner.refusal ?? '', /node 2 is running/)
-  assert.deepEqual([run.metadata?.featureLevel, run.metadata?.peers.size, run.anomalies], [1, 0, []])
+  assert.deepEqual([[...run.metadata!.peers], run.anomalies], [peers, []])
   run.end()
 })
 

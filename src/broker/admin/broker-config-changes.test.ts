@@ -1,7 +1,6 @@
 /** Dynamic broker configs through the handlers and the real engine. Error codes, sources and synonyms are those of Apache Kafka 4.3.1. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import type { NodeId } from '../../base/ids.ts'
 import { parseBrokerConfigs } from '../../config/configs.ts'
 import { dynamicConfigTable } from '../../config/dynamic-config-table.ts'
 import { MemoryDisk } from '../../io/testing/disk.ts'
@@ -77,15 +76,6 @@ describe('dynamic broker configs of one node', () => {
     ]
     await kafka.ask(apis.incrementalAlterConfigs, 1, { resources, validateOnly: false })
     assert.match((await describeConfigs(kafka, 'cluster'))['log.cleanup.policy'] ?? '', /^delete,compact from 3/)
-  })
-
-  it("raise the cluster's feature level only when a value really changes", async () => {
-    await using node = await startNode(new MemoryDisk())
-    await alterConfigs(node, 1, { 'leader.replication.throttled.rate': null })
-    await alterConfigs(node, 1, { 'log.retention.ms': '1' }, { validateOnly: true })
-    assert.ok(node.engine.node.metadata.featureLevel < 10)
-    await alterConfigs(node, 1, { 'log.retention.ms': '1' })
-    assert.equal(node.engine.node.metadata.featureLevel, 10)
   })
 
   it('stay unchanged if one config of the request is invalid, and the error explains the problem', async () => {
@@ -220,22 +210,5 @@ describe('dynamic broker configs in a cluster', () => {
     assert.equal((await timed.read())[0], 'k=1')
     await alterConfigs(timed.cluster.node(1), 1, { 'log.cleaner.backoff.ms': '100' })
     await timed.until('it is compacted', async () => (await timed.read())[0] === 'k=2', 5000)
-  })
-
-  it('can be removed but not set while a node runs an earlier release', async () => {
-    await using timed = await timedCluster(3)
-    const { cluster } = timed
-    await timed.wait(1000)
-    for (const id of cluster.running) {
-      const { nodes } = cluster.node(id).engine.node.metadata
-      const third = nodes.get(3 as NodeId)
-      if (third !== undefined) nodes.set(3 as NodeId, { ...third, featureLevel: 9 })
-    }
-    const rate = 'leader.replication.throttled.rate'
-    await assert.rejects(
-      alterConfigs(cluster.node(1), 1, { [rate]: '5' }),
-      /INVALID_REQUEST: .* node 3 runs an earlier release/,
-    )
-    await alterConfigs(cluster.node(1), 1, { [rate]: null })
   })
 })

@@ -4,12 +4,10 @@
  */
 
 import { clusterWide, type StoredBrokerConfigs, withScope } from '../../cluster/broker-configs.ts'
-import { isNewInKafka44 } from '../../cluster/commands.ts'
 import { brokerDefinition, conflictIn } from '../../config/configs.ts'
 import { dynamicConfigTable } from '../../config/dynamic-config-table.ts'
 import { whyNotDynamic, withDynamic } from '../../config/dynamic-configs.ts'
 import { dynamicConfigsOf } from '../../engine/api/broker-config-store.ts'
-import { newConfigs } from '../../engine/api/features.ts'
 import type { RequestContext } from '../request/context.ts'
 import { areEqual, type ConfigRefusal, type ConfigRules, type Configs, invalid } from './config-resources.ts'
 
@@ -41,20 +39,16 @@ export async function changeBrokerConfigs(
     const before = stored.scopes.get(scope) ?? new Map<string, string>()
     const after = change.apply(before, rulesOf(change, context))
     if ('error' in after) return after
-    // Store nothing if nothing changes, because storing broker configs raises the feature level.
     // `kafka-reassign-partitions --verify` removes throttles whether or not they were set.
     if (areEqual(before, after)) return null
-    const tooNew = after.keys().some(isNewInKafka44) ? storage.features.whyOutdated(newConfigs) : null
-    if (tooNew !== null) return invalid(tooNew.message)
-    const refusal = whyNotYet(store.outdatedNodes) ?? newConflict(stored, withScope(stored, scope, after), context)
+    const refusal = newConflict(stored, withScope(stored, scope, after), context)
     if (refusal !== null || change.validateOnly) return refusal
     const outcome = await store.change(scope, stored.version, after)
     if (outcome.ok) {
       change.onChanged(before, after)
       return null
     }
-    if (outcome.error !== 'STALE')
-      return whyNotYet(store.outdatedNodes) ?? invalid(`The change was refused: ${outcome.message}.`)
+    if (outcome.error !== 'STALE') return invalid(`The change was refused: ${outcome.message}.`)
   }
   return {
     error: 'REQUEST_TIMED_OUT',
@@ -72,19 +66,6 @@ function rulesOf({ isClusterWide }: BrokerChange, { deps: { configs } }: Request
       brokerDefinition(name)?.default ??
       undefined,
   }
-}
-
-/**
- * Refuses changes while any node runs an older release. The error is not UNSUPPORTED_VERSION, because `kafka-configs`
- * would replace the message with one about the API.
- */
-function whyNotYet(outdated: readonly number[]): ConfigRefusal | null {
-  if (outdated.length === 0) return null
-  const nodes = outdated.length === 1 ? `node ${outdated[0]} runs` : `nodes ${outdated.join(', ')} run`
-  return invalid(
-    `Broker configs and throttles cannot be changed while ${nodes} an earlier release of tidelog. Upgrade all nodes first. ` +
-      'Until then, set topic configs instead, and reassign partitions without --throttle.',
-  )
 }
 
 /**

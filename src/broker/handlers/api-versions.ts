@@ -8,8 +8,7 @@
  * address now leads elsewhere (KIP-1242).
  */
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
-import { newVersions } from '../../engine/api/features.ts'
-import { type Api, apis, commonVersionOf } from '../../wire/api-keys.ts'
+import { type Api, apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { ApiVersionsRequest, ApiVersionsResponse } from '../../wire/messages/api-versions.ts'
 import { featuresOf } from '../request/features.ts'
@@ -40,11 +39,9 @@ export const apiVersions = handler({
     const isShared = sharedListenerOf(context) !== null
     const served = isShared ? deps.served.filter(api => !needLeaders.includes(api)) : deps.served
     const features = featuresOf(served)
-    // A request may be passed on to any node, and a client keeps what it has learned when its coordinator moves.
-    const isUpgraded = storage.features.isSupported(newVersions)
     return {
       errorCode: kafkaErrors.NONE,
-      apiKeys: served.map(api => advertisement(api, isUpgraded)),
+      apiKeys: served.map(advertisement),
       supportedFeatures: features
         .filter(({ levelMin }) => version >= 4 || levelMin > 0)
         .map(({ name, levelMin, levelMax }) => ({ name, minVersion: levelMin, maxVersion: levelMax })),
@@ -62,13 +59,9 @@ export const apiVersions = handler({
  */
 export const unknownApiVersionsVersion: ApiVersionsResponse = {
   errorCode: kafkaErrors.UNSUPPORTED_VERSION,
-  apiKeys: [advertisement(apis.apiVersions, true)],
+  apiKeys: [advertisement(apis.apiVersions)],
 }
 
-function advertisement(api: Api, isUpgraded: boolean) {
-  return {
-    apiKey: api.key,
-    minVersion: api.advertised[0],
-    maxVersion: isUpgraded ? api.advertised[1] : commonVersionOf(api),
-  }
+function advertisement({ key, advertised }: Api) {
+  return { apiKey: key, minVersion: advertised[0], maxVersion: advertised[1] }
 }

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { brokerConfigs } from '../../config/configs.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
-import { newGroups } from '../../engine/api/features.ts'
 import { setGroupConfigs } from '../../engine/api/group-configs.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { consumerAssignment } from '../../wire/groups/consumer-protocol.ts'
@@ -294,7 +293,6 @@ describe('consumer group offsets', () => {
     const refused = await send(broker, joining)
     assert.equal(errorIn(refused), 'GROUP_ID_NOT_FOUND')
     assert.match(refused.errorMessage ?? '', /members of the classic protocol/)
-    assert.equal(broker.storage.features.has(newGroups), false)
     await answerTo(broker, broker.ask(apis.leaveGroup, 5, { groupId: 'g', members: [{ memberId: classic!.memberId }] }))
     const a = await joined(broker, 'a')
     assert.equal(errorIn(await joinOnce(broker, { protocolType: 'connect' })), 'INCONSISTENT_GROUP_PROTOCOL')

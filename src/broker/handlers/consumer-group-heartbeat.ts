@@ -8,7 +8,6 @@ import { heartbeat, heartbeatRefusal } from '../../coordinator/groups/consumer/r
 import { joinEpoch } from '../../coordinator/groups/heartbeat/protocol.ts'
 import { isInternalGroup } from '../../coordinator/groups/model/internal-groups.ts'
 import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
-import { newGroups } from '../../engine/api/features.ts'
 import { groupConfigOf } from '../../engine/api/group-configs.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -50,18 +49,11 @@ async function respond(
   if (isInternalGroup(groupId)) return refusal('INVALID_REQUEST', `The group ${groupId} belongs to the broker.`)
 
   const joins = memberEpoch === joinEpoch
-  const { features } = deps.storage
-  // A join that would be refused anyway must not raise the feature level, because that rules out a downgrade.
-  if (joins && !features.has(newGroups)) {
-    const refused =
-      (await deps.groups.conversionRefusal(consumerKind, groupId)) ?? (await features.requireLevel(newGroups))
-    if (refused !== null) return refused
-  }
   const bytes = (subscribedTopicNames ?? []).reduce((sum, { length }) => sum + length, request.memberId.length)
   const sender = { clientId: clientId ?? '', clientHost: connection.clientHost, principal, mayDescribe }
   return deps.groups.ask<ConsumerGroup, ConsumerGroupHeartbeatResponse>(consumerKind, {
     groupId,
-    creates: joins && features.has(newGroups),
+    creates: joins,
     // Some clients repeat their subscription in every heartbeat. A small subscription is not charged to the
     // coordinator's memory limit again, so those clients stay members when memory is short.
     bytes: joins || bytes > repeatedBytesMax ? bytes : 0,

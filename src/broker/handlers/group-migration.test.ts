@@ -1,7 +1,6 @@
 /** Classic groups that become consumer groups while they have members. `coordinator/groups/consumer/` tests races and crashes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { newGroups } from '../../engine/api/features.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { consumerAssignment, encodeConsumerAssignment } from '../../wire/groups/consumer-protocol.ts'
 import type { Draft } from '../../wire/messages/schema.ts'
@@ -120,10 +119,7 @@ test('a refused conversion of a classic group to the consumer protocol leaves th
     const member = await classicGroup(broker, more, assignment)
     const { error, errorMessage } = await heartbeat(broker)
     assert.match(errorMessage ?? '', why)
-    assert.deepEqual(
-      [error, await beat(broker, member), broker.storage.features.has(newGroups)],
-      ['GROUP_ID_NOT_FOUND', 'NONE', false],
-    )
+    assert.deepEqual([error, await beat(broker, member)], ['GROUP_ID_NOT_FOUND', 'NONE'])
   }
   const full = await scene({ 'group.consumer.max.size': '1' })
   const member = await classicGroup(full)

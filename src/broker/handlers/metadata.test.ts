@@ -143,6 +143,7 @@ test('concurrent requests that auto-create a topic get the same topic', async ()
 
 test('a topic that is not auto-created in time is reported as unknown, so that clients retry', async () => {
   const broker = await testBroker()
+  const timers = broker.clock.pendingTimers
   const { promise, resolve } = Promise.withResolvers<void>()
   broker.storage.creating = promise
   const answer = topicsOf(broker, 12, named('new'))
@@ -151,7 +152,7 @@ test('a topic that is not auto-created in time is reported as unknown, so that c
   resolve()
   await broker.clock.run(0)
   assert.equal(errorIn((await topicsOf(broker, 12, named('new')))[0]), 'NONE')
-  assert.equal(broker.clock.pendingTimers, 0)
+  assert.equal(broker.clock.pendingTimers, timers)
 })
 
 test('Metadata returns the existing topic if another node wins the race to auto-create it', async () => {

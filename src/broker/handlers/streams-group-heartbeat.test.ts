@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { brokerConfigs } from '../../config/configs.ts'
 import { internalTopic, subtopology, topology, wordCount } from '../../coordinator/groups/streams/testing/topologies.ts'
-import { newGroups } from '../../engine/api/features.ts'
 import { setGroupConfigs } from '../../engine/api/group-configs.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { consumerAssignment } from '../../wire/groups/consumer-protocol.ts'
@@ -219,7 +218,7 @@ test('a StreamsGroupHeartbeat that Kafka 4.3 would refuse is refused and leaves 
     [{ topology: topology(...Array(20).fill(huge)) }, 'STREAMS_INVALID_TOPOLOGY'],
     [{ memberEpoch: 1, topology: null }, 'GROUP_ID_NOT_FOUND'],
   ])
-  assert.deepEqual([await listed(broker), broker.storage.features.has(newGroups)], [[], false])
+  assert.deepEqual(await listed(broker), [])
 
   const a = new Member(broker, 'm')
   await a.beat({ topology: { ...joining.topology, epoch: 1 } })
@@ -342,19 +341,16 @@ test('an empty group can switch between the classic and the streams protocol and
   assert.deepEqual(await listed(restarted(broker)), [])
 })
 
-test("a static Streams member that a classic group refuses does not raise the cluster's feature level", async () => {
+test('a static Streams member is refused by a classic group', async () => {
   const broker = await scene()
   await stableGroup(broker)
-  const level = broker.storage.metadata.current?.featureLevel
   assert.equal(errorIn(await send(broker, { ...joining, instanceId: 'i' })), 'GROUP_ID_NOT_FOUND')
-  assert.equal(broker.storage.metadata.current?.featureLevel, level)
 })
 
 test('a static Streams member keeps its tasks when both the member and the broker restart', async () => {
   const broker = await scene()
   const [a, b] = [new Member(broker, 'a'), new Member(broker, 'b')]
   await a.beat({ instanceId: 'i' })
-  assert.equal(broker.storage.metadata.current?.featureLevel, 17)
   await settled(a, b)
   const [tasks, { groupEpoch }] = [a.active, await describe(broker)]
   assert.equal(errorIn(await send(broker, { ...joining, instanceId: 'i' })), 'UNRELEASED_INSTANCE_ID')

@@ -4,7 +4,6 @@
  * had sent CreateTopics.
  */
 
-import { kafka44 } from '../../base/feature-levels.ts'
 import { isInternalTopic, topicNameProblem } from '../../config/topic-names.ts'
 import { joinEpoch } from '../../coordinator/groups/heartbeat/protocol.ts'
 import { isInternalGroup } from '../../coordinator/groups/model/internal-groups.ts'
@@ -16,7 +15,6 @@ import { topologyBytes } from '../../coordinator/groups/streams/records.ts'
 import { heartbeatRefusal } from '../../coordinator/groups/streams/request-checks.ts'
 import { type InternalTopic, topicsOf } from '../../coordinator/groups/streams/topology.ts'
 import { listed } from '../../coordinator/groups/streams/topology-layout.ts'
-import { type Feature, newGroups } from '../../engine/api/features.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { waitingIntervalMs } from '../../wire/groups/heartbeat-interval.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -29,8 +27,6 @@ import { accessRules, topicRules } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 import { createRequestedTopics } from './create-topics.ts'
-
-const staticMembers: Feature = { level: kafka44, name: 'Static members of streams groups' }
 
 export const streamsGroupHeartbeat = handler({
   api: apis.streamsGroupHeartbeat,
@@ -80,20 +76,6 @@ async function ask(
 ): Promise<HeartbeatResult | Refused> {
   const { groupId, memberEpoch } = request
   const joins = memberEpoch === joinEpoch
-  const { features } = deps.storage
-  const needed = request.instanceId === null ? newGroups : staticMembers
-  if (joins && !features.has(needed)) {
-    // A join that would be refused anyway must not raise the feature level, because that rules out a downgrade.
-    const { error, type, members } = await deps.groups.view(groupId)
-    if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return refusal(error)
-    if (type !== 'streams' && members.length > 0)
-      return refusal('GROUP_ID_NOT_FOUND', `Group ${groupId} is not a streams group.`)
-    const withoutLevel = await features.requireLevel(needed)
-    // For UNSUPPORTED_VERSION, Kafka Streams reports that the cluster has no streams groups at all.
-    if (withoutLevel?.error === 'UNSUPPORTED_VERSION' && needed === staticMembers)
-      return refusal('INVALID_REQUEST', withoutLevel.message)
-    if (withoutLevel !== null) return withoutLevel
-  }
   const sender = { clientId: clientId ?? '', clientHost: connection.clientHost }
   return deps.groups.ask<StreamsGroup, HeartbeatResult>(streamsKind, {
     groupId,

@@ -141,11 +141,11 @@ function offsetsOf({ topic, partition, range: { base, end, bytes } }: Lost) {
  * failure.
  */
 async function giveUp(lost: readonly Lost[], context: RequestContext): Promise<string | null> {
-  const { health } = context.deps.storage
+  const { metadata } = context.deps.storage
   const sealed = lost.filter(({ range }) => range.end !== null)
   for (let from = 0; from < sealed.length; from += proposalsMax) {
     const outcomes = sealed.slice(from, from + proposalsMax).map(async one => {
-      const why = await giveUpRange(one, command => health.proposeRepair(command))
+      const why = await giveUpRange(one, command => metadata.propose(command))
       one.isGivenUp = why === null
       if (why === null) audit(context, { event: 'lost records given up', ...offsetsOf(one) })
       return why

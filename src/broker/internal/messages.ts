@@ -111,7 +111,7 @@ export const replicateTopicApi = toolApi(
   { name: string, replicationFactor: int32, unassigns: bool },
   /**
    * `hasChanged` is true if the number of replicas changed, which also removes manual assignments. `assigned` is the
-   * number of partitions that had an assignment before the request. Release 0.5.0 does not send `factorBefore`.
+   * number of partitions that had an assignment before the request.
    */
   {
     errorCode: int16,

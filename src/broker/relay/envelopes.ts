@@ -7,14 +7,12 @@
 import { BoundedMap } from '../../base/bounded-map.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { emptyRope, type Rope, sliceRope } from '../../base/rope.ts'
-import { newVersions } from '../../engine/api/features.ts'
 import { machineClock, sleep } from '../../io/clock.ts'
 import { areSameGroups, type Identity } from '../../security/principal.ts'
-import { type Api, apis, commonVersionOf } from '../../wire/api-keys.ts'
+import { type Api, apis } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { UnsupportedRequest } from '../../wire/protocol-error.ts'
 import { type ConnectionContext, peerConnection, type RequestContext } from '../request/context.ts'
 import { type Handler, type HandlerResponse, internalHandler } from '../request/handler.ts'
 import { sharedListenerOf, takesForwarded } from '../request/nodes.ts'
@@ -99,11 +97,6 @@ export class EnvelopeSender {
     context: RequestContext,
   ): Promise<HandlerResponse<Api>> {
     const { connection, deps } = context
-    // After a downgrade of another node, a new connection lets the client learn the versions that all nodes serve.
-    if (context.version > commonVersionOf(plain.api) && !deps.storage.features.isSupported(newVersions))
-      throw new UnsupportedRequest(
-        `${plain.api.name} v${context.version} cannot be passed on to a node of an earlier release`,
-      )
     const isOrdered = (route.follows?.repeats(request) ?? 'always') !== 'always'
     const turn = (this.#turns.get(connection) ?? 0) + 1
     if (isOrdered) this.#turns.set(connection, turn)

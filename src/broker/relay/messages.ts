@@ -83,7 +83,7 @@ export const relayedAppendApi = nodeApi(
     records,
     /** Whether the batch may wait for a group commit with later batches. */
     mayWait: tagged(0, 0, bool, false),
-    /** The forwarding node. Releases up to 0.5.0 omit it. */
+    /** The forwarding node. */
     relay: tagged(1, 0, int32, -1),
   },
   {
@@ -142,7 +142,7 @@ export const envelopeApi = nodeApi(
     clientHost: string,
     request: records,
     groups: tagged(0, 0, array(string), []),
-    /** For a request of a transaction: the fields of `SentAfter`. Releases up to 0.8.0 omit and ignore them. */
+    /** For a request of a transaction: the fields of `SentAfter`. */
     sentAfterMs: tagged(1, 0, int64, -1),
     isInTransaction: tagged(2, 0, bool, false),
   },

@@ -90,15 +90,10 @@ describe('a broker that does not lead a partition', () => {
     assert.deepEqual([await mayDrop(2), await mayDrop(3)], [true, false])
   })
 
-  it('refuses a batch if tidelog.produce.forward is false or the leader runs an earlier release', async t => {
+  it('refuses a batch if tidelog.produce.forward is false', async () => {
     const refused = ['NONE', 'NOT_LEADER_OR_FOLLOWER', 'NOT_LEADER_OR_FOLLOWER']
     await using off = await withTopic({ hostOf, set: { 'tidelog.produce.forward': 'false' } })
-    assert.deepEqual((await produce(off, 1, 'x')).errors, refused)
-    await using mixed = await withTopic({ hostOf })
-    const { engine } = mixed.node(1)
-    const nodes = engine.nodes().map(node => (node.nodeId === 1 ? node : { ...node, featureLevel: 12 }))
-    t.mock.method(engine, 'nodes', () => nodes)
-    const response = await produce(mixed, 1, 'x')
+    const response = await produce(off, 1, 'x')
     assert.deepEqual(response.errors, refused)
     assert.equal(response.responses[0]?.partitionResponses[1]?.currentLeader.leaderId, 2)
   })
@@ -227,18 +222,6 @@ describe('a cluster behind one shared address', () => {
       described.brokers.map(({ brokerId }) => brokerId),
       [sharedBrokerId],
     )
-  })
-
-  it('neither advertises nor serves newer API versions while a node still runs tidelog 0.7.0', async t => {
-    const newest = async () => {
-      const { apiKeys } = await ask(apis.apiVersions, 0, {})
-      return [18, 28, 42, 88, 89].map(key => apiKeys.find(({ apiKey }) => apiKey === key)?.maxVersion)
-    }
-    assert.deepEqual(await newest(), [5, 6, 3, 1, 1])
-    for (const at of all)
-      t.mock.method(cluster.node(at + 1).engine.features, 'isSupported', ({ level }: { level: number }) => level <= 16)
-    assert.deepEqual(await newest(), [5, 5, 2, 0, 0])
-    await assert.rejects(ask(apis.deleteGroups, 3, { groupsNames: ['none'] }), ProtocolError)
   })
 
   it('serves Fetch and ListOffsets for all partitions from one node, and never redirects by rack', async () => {

@@ -96,11 +96,11 @@ test('a follower sends consumers back to the leader when its replica is reassign
   all.cluster.silent.clear()
 })
 
-test('no consumer is redirected to a follower that is draining, storage-only or on an older release', async () => {
+test('no consumer is redirected to a follower that is draining or storage-only', async () => {
   await using all = await inRacks('abc')
   const { nodes } = all.cluster.node(1).engine.node.metadata
   const known = nodes.get(2 as NodeId)!
-  for (const change of [{ featureLevel: 9 }, { state: 'draining' }, { role: 'storage' }] as const) {
+  for (const change of [{ state: 'draining' }, { role: 'storage' }] as const) {
     nodes.set(2 as NodeId, { ...known, ...change })
     const candidates = all.partition(1).readReplicas(all.partition(1).highWatermark)
     nodes.set(2 as NodeId, known)

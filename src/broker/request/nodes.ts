@@ -3,7 +3,6 @@
  * to. A shared listener shows a single broker.
  */
 
-import { forwarding } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { hasBrokerRole } from '../../cluster/eligibility.ts'
 import { hostSeen } from '../../cluster/metadata.ts'
@@ -51,9 +50,9 @@ export function sharedBrokerOf(asker: Asker): NodeEndpoint | null {
   return { nodeId: sharedBrokerId, host, port: address.port, rack: null }
 }
 
-/** Whether the node is up and accepts forwarded requests. Nodes of earlier releases do not. */
+/** Whether the node is up, so that requests can be forwarded to it. */
 export function takesForwarded(storage: Storage, nodeId: NodeId): boolean {
-  return storage.nodes().some(node => node.nodeId === nodeId && node.isUp && node.featureLevel >= forwarding)
+  return storage.nodes().some(node => node.nodeId === nodeId && node.isUp)
 }
 
 /** Whether another node leads the partition and accepts forwarded requests. */

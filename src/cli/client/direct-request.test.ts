@@ -5,7 +5,7 @@ import { it, type TestContext } from 'node:test'
 import { exitCodes } from '../../base/errors.ts'
 import { flattenRope } from '../../base/rope.ts'
 import { countQueuesApi } from '../../services/queues/messages.ts'
-import { apis, commonVersionOf } from '../../wire/api-keys.ts'
+import { apis } from '../../wire/api-keys.ts'
 import { encodeResponse } from '../../wire/exchange.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { sendDirectQuery } from './direct-request.ts'
@@ -22,9 +22,7 @@ async function query(t: TestContext, errors: (KafkaErrorName | null)[]) {
       const error = errors.shift()
       if (!error) return void socket.destroy()
       const groups = [{ groupId: 'mail', errorCode: kafkaErrors[error], message: error, partitions: [] }]
-      socket.end(
-        flattenRope(encodeResponse(countQueuesApi, commonVersionOf(countQueuesApi), correlationId, { groups })),
-      )
+      socket.end(flattenRope(encodeResponse(countQueuesApi, countQueuesApi.versions[1], correlationId, { groups })))
     }),
   )
   t.after(() => server.close())

@@ -1,7 +1,7 @@
 /** Sends requests that need no routing, such as tidelog's own, and turns their failures into CLI errors. */
 import { exitCodes } from '../../base/errors.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
-import { type Api, commonVersionOf } from '../../wire/api-keys.ts'
+import type { Api } from '../../wire/api-keys.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { CliError, reasonOf, refusalOf } from '../terminal/failure.ts'
@@ -22,20 +22,22 @@ export interface DirectRequest<A extends Api> {
   /** The action, for error messages. Example: `describe group senders`. */
   readonly doing: string
   readonly api: A
+  /** The newest by default. Name an older one for a request that Apache Kafka must serve too. */
+  readonly version?: number
   readonly body: Draft<A['request']>
   readonly waitMs?: number
 }
 
-/** Tries the addresses in order until one responds. Uses the newest version of the API that release 0.7.0 serves too. */
+/** Tries the addresses in order until one responds. */
 export async function sendDirectRequest<A extends Api>(
   addresses: readonly Address[],
-  { doing, api, body, waitMs = 30_000 }: DirectRequest<A>,
+  { doing, api, version = api.versions[1], body, waitMs = 30_000 }: DirectRequest<A>,
 ): Promise<Body<A['response']>> {
   let why = ''
   let refusal: string | null = null
   for (const address of addresses) {
     try {
-      return await withBroker(address, broker => broker.ask(api, commonVersionOf(api), body), waitMs)
+      return await withBroker(address, broker => broker.ask(api, version, body), waitMs)
     } catch (error) {
       refusal ??= loginRefusal(error)
       why = certificateRefusal(error) ?? reasonOf(error)

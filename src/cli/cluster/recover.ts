@@ -102,7 +102,7 @@ function whyFailed(address: Address, error: unknown): string {
 }
 
 export function planText(
-  { source, survivors, missingNodes, outdatedNodes, losses, leftOut }: RecoverResponse,
+  { source, survivors, missingNodes, losses, leftOut }: RecoverResponse,
   isWhole: boolean,
 ): string {
   const lines = isWhole
@@ -113,7 +113,6 @@ export function planText(
     : [
         `The partitions continue with the records on ${nodesText(survivors)}. A node that returns discards its records at the offsets below.`,
       ]
-  if (outdatedNodes.length > 0) lines.push(`To be upgraded before they return: ${nodesText(outdatedNodes)}.`)
   const table = tableOf<Row>(
     [
       { title: 'topic', of: ({ topic }) => topic },

@@ -46,7 +46,12 @@ export async function shareMembership(coordinator: Address, id: string): Promise
 
 /** A member's assignment is the input partitions of its active tasks. */
 export async function streamsMembership(coordinator: Address, id: string): Promise<Membership> {
-  const request = { doing: `describe group ${id}`, api: apis.streamsGroupDescribe, body: { groupIds: [id] } }
+  const request = {
+    doing: `describe group ${id}`,
+    api: apis.streamsGroupDescribe,
+    version: 0,
+    body: { groupIds: [id] },
+  }
   const { groups } = await sendDirectQuery([coordinator], request, response => response.groups)
   const { groupState, topology, members } = groups[0]!
   const inputs = new Map(

@@ -3,7 +3,6 @@
  * chooses the target node, limits concurrency, and times copies out.
  */
 
-import { namedReplicas } from '../../base/feature-levels.ts'
 import type { NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import { hasChecksum, isReplica, type PartitionId, type Segment } from '../../chain/segment.ts'
 import { replicaThrottle } from '../broker-configs.ts'
@@ -161,7 +160,7 @@ export function copy(orders: CopyOrders, settings: ControllerSettings, round: Ro
   // A new replica is verified against the checksum in the metadata. If the segment has none yet, first order a node
   // that has a replica to report the checksum.
   const target = hasChecksum(segment) ? chooseTarget(orders, settings, round, need, able) : sources[0]
-  if (target === undefined || (!hasChecksum(segment) && !mayUse(round, namedReplicas))) return
+  if (target === undefined) return
   if (from !== undefined && hasChecksum(segment)) orders.relief.move(from, target, segment.bytes, nowMs)
   const { incarnation } = metadata.nodes.get(target) as Node
   const { base, bytes } = segment
@@ -170,18 +169,6 @@ export function copy(orders: CopyOrders, settings: ControllerSettings, round: Ro
   orders.underWay.set(segment.id, copying)
   countInLane(orders, round, copying)
   sendOrder(round, segment.id, copying)
-}
-
-/**
- * Whether commands of this feature level may be proposed. If not, proposes to raise the level, provided that all nodes
- * support it.
- */
-function mayUse({ metadata, orders }: Round, level: number): boolean {
-  if (metadata.featureLevel >= level) return true
-  const isKnown = [...metadata.nodes.values()].every(({ featureLevel }) => featureLevel >= level)
-  const isAsked = orders.some(order => order.do === 'propose' && order.command.do === 'setFeatureLevel')
-  if (isKnown && !isAsked) orders.push({ do: 'propose', command: { do: 'setFeatureLevel', level } })
-  return false
 }
 
 /** Nodes that can be given a replica now. */

@@ -160,7 +160,7 @@ function noteAbsences({ absences }: Repairs, { metadata, isLive, nowMs }: Round)
  * audited again.
  */
 function factsOf({ absences, relief }: Repairs, { absenceMs }: ControllerSettings, round: Round): string {
-  let facts = `${round.metadata.featureLevel} ${relief.facts}`
+  let facts = `${relief.facts}`
   for (const [nodeId, node] of round.metadata.nodes) {
     const awayMs = round.nowMs - (absences.get(nodeId) ?? Number.POSITIVE_INFINITY)
     const absence = +(awayMs >= 0) + +(awayMs >= lastReplicaWaitsMs) + +(awayMs >= absenceMs)

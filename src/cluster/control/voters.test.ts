@@ -87,14 +87,6 @@ describe('the voters of the metadata quorum', () => {
     )
   })
 
-  it('include every node until the feature level is raised', () => {
-    assert.equal(settled(2, elastic - 1).voters.length, 2)
-    const quorum = settled(7, elastic - 1)
-    assert.equal(quorum.voters.length, 7)
-    quorum.cluster.apply({ do: 'setFeatureLevel', level: elastic })
-    assert.deepEqual(quorum.settle(), ['demote 7', 'demote 6'])
-  })
-
   it('grow from one to three only when both new nodes are up', () => {
     const quorum = new Quorum(['', '', ''])
     quorum.cluster.dead.add(3)

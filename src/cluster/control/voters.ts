@@ -3,13 +3,10 @@
  * (decision 47). Pure. Every node is a Raft member, and those that do not
  * vote are learners.
  *
- * Below feature level 10 every node votes, because a controller of an earlier release would promote the learners again.
- *
  * A voter is replaced in two steps, a promotion and then a demotion, and only if that makes the set of voters strictly
  * better. So the changes terminate, and a new controller can continue from any intermediate state.
  */
 
-import { elastic } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import {
   type Membership,
@@ -24,7 +21,7 @@ import { type Metadata, machineOf } from '../metadata.ts'
 import { noDisk } from '../peer-records.ts'
 import type { Node } from '../state/nodes.ts'
 
-type Records = Pick<Metadata, 'nodes' | 'removedNodes' | 'featureLevel'>
+type Records = Pick<Metadata, 'nodes' | 'removedNodes'>
 
 export interface QuorumView {
   readonly metadata: Records
@@ -62,9 +59,7 @@ export function nextQuorumStep(view: QuorumView): QuorumStep {
     const members = newcomers.map(([nodeId, { diskId }]) => ({ nodeId, diskId }))
     return change('addLearner', members)
   }
-  if (metadata.featureLevel >= elastic) return chooseVoters(view)
-  const learners = membership.filter(({ role }) => role === 'learner')
-  return change('promote', learners)
+  return chooseVoters(view)
 }
 
 /** Whether the member's node was removed, is lost, or now has another disk. */
@@ -210,7 +205,6 @@ export function isSeated(metadata: Records, membership: Membership, nodeId: Node
   const node = metadata.nodes.get(nodeId)
   const seat = node === undefined ? null : membershipEntryOf(membership, { nodeId, diskId: node.diskId })
   if (seat?.role !== 'learner') return seat !== null
-  if (metadata.featureLevel < elastic) return false
   const voters = membership.filter(one => one.role === 'voter' && !isGone(metadata, one))
   const areEnoughFor = (nodes: Node[]) =>
     voters.length >= votersWanted(metadata, nodes.length, preferredOf(metadata, nodes))

@@ -25,10 +25,9 @@ import { type Refusal, StateTopicManager } from '../state/topic-manager.ts'
 import { recordsOf } from './classic/durable.ts'
 import type { DeleteResponse, GroupEvent, GroupResponse } from './classic/events.ts'
 import { stepGroup } from './classic/group.ts'
-import { takeOver, whyNotOfKind } from './classic/other-kinds.ts'
+import { whyNotOfKind } from './classic/other-kinds.ts'
 import { describe, type FirstOffsets, fetchOffsets, firstOffsets, view } from './classic/queries.ts'
 import { type Group, type GroupSettings, groupDefaults, newGroup } from './classic/state.ts'
-import { startStep } from './classic/step-context.ts'
 import { DeletedTopicCleaner } from './deleted-topics.ts'
 import { decodeRecord } from './kinds.ts'
 import { LostTails } from './lost-tails.ts'
@@ -275,19 +274,6 @@ export class GroupCoordinator implements AsyncDisposable {
       run: (membership, step) => asked.run(membership as M, step, request),
     }))
     return (answer as { response: R | Refused }).response
-  }
-
-  /**
-   * Returns the reason why the group cannot be converted to this kind now. Null if it can, or already is of this kind.
-   * Changes nothing.
-   */
-  async conversionRefusal(kind: GroupKind, groupId: string): Promise<Refused | null> {
-    const shard = this.#topicManager.current(await this.#shard(groupId, false))
-    if (typeof shard === 'string') return refusal(shard)
-    const group = this.#peek(shard, groupId)
-    if (group.membership?.type === kind.type) return null
-    const problem = takeOver(startStep(group, momentOf(this.#deps.clock)), kind.create(groupId, this.#deps))
-    return problem === null ? null : refusal('GROUP_ID_NOT_FOUND', problem)
   }
 
   /** Reads a consumer, share or streams group without changing it. */

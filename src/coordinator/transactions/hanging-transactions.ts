@@ -7,9 +7,6 @@
  * transaction is hanging if it is open both before and after every coordinator has reported it as unknown. It is
  * committed if its coordinator still records a commit, and aborted otherwise.
  */
-
-import { forwarding } from '../../base/feature-levels.ts'
-import type { NodeId } from '../../base/ids.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
 import { isLinked } from '../../config/topic-link.ts'
 import type { NodeProblem } from '../../engine/api/cluster-findings.ts'
@@ -156,11 +153,8 @@ export class HangingTransactions {
       const { producerId, producerEpoch, lastTimestampMs: openMs } = producer
       return { topic, partition: partition.index, producerId, producerEpoch, openMs }
     })
-    const levelOf = (nodeId: NodeId) => storage.nodes().find(node => node.nodeId === nodeId)?.featureLevel ?? 0
     const responses = logsByNode(storage).map(async ([nodeId, logs]) => {
       if (nodeId === storage.nodeId) return transactions.fatesOf(logs, open)
-      // A node on an earlier release does not support the TransactionFates request, so its response counts as unknown.
-      if (levelOf(nodeId) < forwarding) return null
       const response = await forwarder.askNode(nodeId, fatesApi, { logs, open }, responseMsMax)
       return response?.errorCode === 0 ? response.fates : null
     })

@@ -15,7 +15,7 @@ export interface SentAfter {
 
 export interface Requester {
   readonly connection: { readonly signal: AbortSignal }
-  /** Absent on a standalone broker, and in envelopes of release 0.8.0 and earlier. */
+  /** Absent on a standalone broker. */
   readonly sentAfter?: (() => SentAfter) | undefined
 }
 

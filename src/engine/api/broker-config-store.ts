@@ -3,13 +3,11 @@
  * node has the configs of all nodes.
  */
 
-import { dynamicConfigs } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { clusterWide, noBrokerConfigs, type StoredBrokerConfigs } from '../../cluster/broker-configs.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import { type DynamicConfigs, noDynamicConfigs } from '../../config/configs.ts'
 import type { MetadataStore } from './metadata-store.ts'
-import { outdatedNodes } from './propose-at-level.ts'
 
 export class BrokerConfigStore {
   readonly #metadata: MetadataStore
@@ -31,12 +29,6 @@ export class BrokerConfigStore {
     if (now.node === before.node && now.cluster === before.cluster) return before
     this.#known.set(nodeId, now)
     return now
-  }
-
-  /** The nodes that run a release without dynamic broker configs. */
-  get outdatedNodes(): readonly NodeId[] {
-    const metadata = this.#metadata.current
-    return metadata === null ? [] : outdatedNodes(metadata, dynamicConfigs)
   }
 
   /**

@@ -10,7 +10,7 @@ import type { NodeId, TopicId } from '../../base/ids.ts'
 import { type Rope, sliceRope } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Calls } from '../../io/network.ts'
-import { type Api, apis, commonVersionOf } from '../../wire/api-keys.ts'
+import { type Api, apis } from '../../wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../wire/exchange.ts'
 import { frameLengthBytes } from '../../wire/frame.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -189,7 +189,7 @@ export class RequestForwarder {
     api: A,
     body: Draft<A['request']>,
     waitMs: number,
-    version = commonVersionOf(api),
+    version = api.versions[1],
   ): Answer<A> {
     return this.#call(nodeId, api, version, body, waitMs)
   }
@@ -202,7 +202,7 @@ export class RequestForwarder {
     waitMs: number,
   ): Promise<DeliveryStatus> {
     if (this.#deps.calls === null) return 'unsent'
-    const frame = frameOf(api, commonVersionOf(api), body)
+    const frame = frameOf(api, api.versions[1], body)
     try {
       await this.#deps.calls.call(nodeId, frame, waitMs)
       return 'arrived'
@@ -236,7 +236,7 @@ export class RequestForwarder {
     let timer = clock.setTimer(checkMs, check)
     try {
       return await Promise.race([
-        this.#call(leader, request.api, commonVersionOf(request.api), request.body(leader), leftMs),
+        this.#call(leader, request.api, request.api.versions[1], request.body(leader), leftMs),
         over,
       ])
     } finally {

@@ -3,13 +3,12 @@
  * those of the transaction coordinators then end at different moments, so a transaction below that offset may have lost
  * its marker (`coordinator/transactions/dangling-transactions.ts`).
  */
-import { restoredChains } from '../../base/feature-levels.ts'
 import type { Offset } from '../../base/ids.ts'
 import {
   isDiskless,
   isGivenUp,
-  isOfEarlierGeneration,
   leaderEpochsPerGeneration,
+  type Partition,
   type PartitionId,
   type Segment,
   unsealed,
@@ -28,7 +27,7 @@ export function generationStart(metadata: Metadata, id: PartitionId): Offset | n
   if (leaderEpoch < leaderEpochsPerGeneration || metadata.nodes.size + metadata.removedNodes.size < 2) return null
   if (!starts.has(chain)) starts.set(chain, startIn(chain))
   const start = starts.get(chain) ?? null
-  return start !== null && canCoordinatorsTell(metadata) ? start : null
+  return start !== null && mayHaveLostMarkers(metadata) ? start : null
 }
 
 /** A recovery of one partition also raises the leader epoch, but only a generation skips segment ids. */
@@ -42,17 +41,11 @@ function startIn(chain: readonly Segment[]): Offset | null {
   return first?.base ?? null
 }
 
-/**
- * Whether every coordinator can tell which transactions it still has. One of an earlier release cannot, and a diskless
- * log has lost nothing.
- */
-function canCoordinatorsTell(metadata: Metadata): boolean {
-  const logs = metadata.topicNamed(transactionTopicName)?.partitions
-  if (logs === undefined) return false
-  return logs.every(partition => {
+/** Whether there are coordinators, and their logs can have lost anything. A diskless log has lost nothing. */
+function mayHaveLostMarkers(metadata: Metadata): boolean {
+  const isReplicated = (partition: Partition) => {
     const open = unsealed(partition)
-    if (partition.config.flush === 'store' || (open !== null && isDiskless(open))) return false
-    if (open === null || isOfEarlierGeneration(partition, open)) return true
-    return (metadata.nodes.get(open.writer)?.featureLevel ?? 0) >= restoredChains
-  })
+    return partition.config.flush !== 'store' && (open === null || !isDiskless(open))
+  }
+  return metadata.topicNamed(transactionTopicName)?.partitions.every(isReplicated) ?? false
 }

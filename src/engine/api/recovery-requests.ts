@@ -50,7 +50,7 @@ export const recoverClusterApi = toolApi(
     source: nodeId,
     survivors: array(nodeId),
     missingNodes: array(nodeId),
-    /** Missing nodes of an earlier release, which must be upgraded before they return. */
+    /** Always empty. The output of `cluster recover --json` has this field. */
     outdatedNodes: array(nodeId),
     losses: array(struct({ topic: string, partition: int32, kind: string, from: int64, to: int64 })),
     /** The number of further lost offset ranges that `losses` does not list. */

@@ -9,8 +9,6 @@
 import type { BackupService } from '../../backup/backups.ts'
 import type { DiskId, NodeId, Offset, TopicId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
-import type { Command } from '../../cluster/commands.ts'
-import type { Outcome } from '../../cluster/outcome.ts'
 import type { NodeAddress } from '../../cluster/state/nodes.ts'
 import type { NodeRole } from '../../cluster/state/record-tables.ts'
 import type { SharedConfig } from '../../config/shared-configs.ts'
@@ -209,11 +207,6 @@ export interface Health {
     readonly nodeProblems: readonly ClusterProblem[]
     readonly nodeNotes: readonly ClusterNote[]
   }>
-  /**
-   * Proposes an operator's repair command, which needs feature level 10. A node of an earlier release that is down does
-   * not block the command.
-   */
-  proposeRepair(command: Command): Promise<Outcome>
 }
 
 /**

@@ -38,7 +38,6 @@ test('leftover compaction files are deleted after a restart only once the metada
     node: () => ({ chain }) as never,
     others: () => null,
     topics,
-    mayMerge: () => false,
     isAmidBackups: () => false,
     propose: () => assert.fail('nothing is to be compacted'),
     onEvent: () => {},

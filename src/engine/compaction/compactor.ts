@@ -9,7 +9,6 @@
  */
 
 import { isClosed, systemCode, TidelogError } from '../../base/errors.ts'
-import { diskless } from '../../base/feature-levels.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import {
   isDiskless,
@@ -34,7 +33,6 @@ import { canWait, isFatal, isUndecided } from '../api/faults.ts'
 import type { HoldList } from '../api/holds.ts'
 import type { PartitionStore, Topic } from '../api/storage.ts'
 import { mergesTiered } from '../rewriting/merge-policy.ts'
-import type { SegmentRewriteDeps } from '../rewriting/rewrite.ts'
 import { isTopicUnchanged } from '../tiering/deps.ts'
 import { CompactionBacklog } from './backlog.ts'
 import { segmentToEmpty, writeEmptied } from './emptied-segment.ts'
@@ -49,7 +47,7 @@ import {
 } from './planner.ts'
 import { CompactedReplicaReceiver } from './replica-receiver.ts'
 import { ReplicatedMerges } from './replicated-merges.ts'
-import { prepareStore, roundStoreOf } from './round-store.ts'
+import { roundStoreOf } from './round-store.ts'
 import { SegmentSwapper, type SwapperDeps, staleMs } from './segment-swapper.ts'
 import { TenantPressure } from './tenant-pressure.ts'
 import { isForTombstones, TombstoneSchedule } from './tombstone-schedule.ts'
@@ -65,7 +63,6 @@ export interface CompactorDeps extends SwapperDeps, TrimmerDeps {
    */
   readonly erasureWaitMs?: number
   readonly topics: () => readonly Topic[]
-  readonly mayMerge: SegmentRewriteDeps['mayMerge']
   readonly onEvent: (event: BrokerEvent) => void
   readonly fail: (error: unknown) => void
 }
@@ -314,7 +311,7 @@ export class Compactor {
   async #mergeSome(): Promise<boolean> {
     const { clock } = this.#deps.store.io
     const merges = this.#merges
-    if (!this.#deps.mayMerge() || merges === null) return false
+    if (merges === null) return false
     const untilMs = clock.monotonicMs() + turnMs
     const turns = new Turns(clock)
     let hasMerged = false
@@ -409,11 +406,7 @@ export class Compactor {
    * reason why it cannot is logged once.
    */
   async #planOf({ topic, partition, id }: LedPartition): Promise<Plan | null> {
-    const { onEvent, rewriting, node } = this.#deps
-    // If broker defaults made the topic compacted or tiered, no command has raised the feature level yet. Raise it
-    // here, because the topic's uploads wait for that level.
-    if (topic.settings.isTiered && rewriting !== undefined && node().metadata.featureLevel < diskless)
-      await prepareStore(rewriting)
+    const { onEvent } = this.#deps
     const pressure = this.#pressure.on(topic, partition)
     const prospect = await prospectOf(this.#planning, topic, partition, id, pressure)
     const { plan, obstacle: why, againMs, uncompacted } = prospect
@@ -429,10 +422,10 @@ export class Compactor {
   }
 
   get #planning(): PlannerDeps {
-    const { store, replicas, node, rewriting, mayMerge, holds } = this.#deps
+    const { store, replicas, node, rewriting, holds } = this.#deps
     const { clock } = store.io
     const isStoreOpen = rewriting?.isOpen() === true && clock.monotonicMs() >= this.#storeAgainMs
-    return { clock, node: node(), replicas, isStoreOpen, mayMerge, holds, tombstones: this.#tombstones }
+    return { clock, node: node(), replicas, isStoreOpen, holds, tombstones: this.#tombstones }
   }
 
   /**

@@ -37,7 +37,6 @@ export interface PlannerDeps {
   readonly replicas: LocalReplicas
   /** Whether this node may write to the object store. */
   readonly isStoreOpen: boolean
-  readonly mayMerge: () => boolean
   readonly holds: HoldList
   readonly tombstones: TombstoneSchedule
 }
@@ -197,7 +196,7 @@ function rollInTime(
 }
 
 async function factsOf(
-  { replicas, mayMerge }: PlannerDeps,
+  { replicas }: PlannerDeps,
   record: PartitionRecord,
   segment: Segment,
   place: Place,
@@ -215,7 +214,7 @@ async function factsOf(
   if (place === 'stored' || place === 'tiered') cleanedTo = segment.cleanedTo ?? base
   // Each leader change would otherwise leave a segment for ever. The boundaries of cluster generations stay, because
   // they show where a restore ended.
-  const mayJoin = isEmptied(segment) && place !== 'returning' && mayMerge()
+  const mayJoin = isEmptied(segment) && place !== 'returning'
   return {
     ...(mayJoin ? { joinsEpochsFrom: leaderEpoch - leaderEpochsPerGeneration / 4 } : null),
     id,

@@ -3,23 +3,15 @@
  * touching a disk.
  */
 import { TidelogError } from '../../base/errors.ts'
-import { diskless } from '../../base/feature-levels.ts'
 import type { SegmentId } from '../../base/ids.ts'
 import type { Partition, PartitionId } from '../../chain/segment.ts'
 import type { Plan } from '../../log/compaction/plan.ts'
 import type { RoundStore } from '../../log/compaction/round.ts'
-import { raiseLevel } from '../api/propose-at-level.ts'
 import { SegmentRewrite, type SegmentRewriteDeps } from '../rewriting/rewrite.ts'
 import { UploadedSegmentReader } from '../rewriting/store-reads.ts'
 import { rewriteStore } from '../tiering/rewrite-store.ts'
 
 const storedMsMax = 10_000
-
-/** Raises the feature level to the one that allows compacted segments in the object store. */
-export async function prepareStore({ node, lifetime }: SegmentRewriteDeps): Promise<void> {
-  const refusal = await lifetime.within(() => raiseLevel(node(), diskless))
-  if (refusal?.ok === false) throw new TidelogError('REFUSED', refusal.message)
-}
 
 /**
  * Returns null if the round has no segments in the object store. `isWanted` says whether the old segments may still be
@@ -34,7 +26,6 @@ export async function roundStoreOf(
   if (segments.every(({ place }) => place === 'disk')) return null
   if (deps === null) throw new TidelogError('REFUSED', 'it has segments in an object store, and this node has none')
   const { node, lifetime, settings } = deps
-  await prepareStore(deps)
   // As with local retention, replicas are deleted only when the store has the metadata that a restore needs to find the
   // uploaded records.
   if (segments.some(({ place }) => place === 'tiered'))

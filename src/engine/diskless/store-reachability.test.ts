@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { forwarding } from '../../base/feature-levels.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import { ManualClock } from '../../io/testing/clock.ts'
 import type { DisklessDeps } from './deps.ts'
@@ -10,7 +9,7 @@ import { StoreReachability } from './store-reachability.ts'
 test('a node that stops while it checks the object store asks no other node to check it', async () => {
   const clock = new ManualClock()
   const lifetime = new ServiceLifetime(clock)
-  const nodes = new Map([[2, { nodeId: 2, isUp: true, state: 'active', role: 'broker', featureLevel: forwarding }]])
+  const nodes = new Map([[2, { nodeId: 2, isUp: true, state: 'active', role: 'broker' }]])
   const node = {
     metadata: { nodes, journals: { openOf: () => undefined } },
     peer: { incarnation: 1 },

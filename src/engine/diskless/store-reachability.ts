@@ -10,7 +10,6 @@
  */
 import { crc32c } from '../../base/crc32c.ts'
 import { isClosed } from '../../base/errors.ts'
-import { forwarding } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { mayWrite } from '../../cluster/eligibility.ts'
@@ -18,7 +17,6 @@ import { isStoreError } from '../../io/object-store.ts'
 import { RelapseBackoff } from '../../node/conditions/relapse-backoff.ts'
 import { checkFolder, removeSoonAfterPut } from '../../objects/journal/only-new.ts'
 import { within } from '../api/deadline.ts'
-import { outdatedNodes } from '../api/propose-at-level.ts'
 import { proposeOrNull } from '../tiering/deps.ts'
 import type { DisklessDeps } from './deps.ts'
 
@@ -95,8 +93,7 @@ export class StoreReachability {
   async #check(): Promise<void> {
     const { node, clock } = this.#deps
     this.#waitingChecks = this.#waits() ? this.#waitingChecks + 1 : 0
-    // Hand over partitions only if all nodes are upgraded, because an earlier release would move them back immediately.
-    const isSuspect = this.#waitingChecks >= waitingChecksMin && outdatedNodes(node().metadata, forwarding).length === 0
+    const isSuspect = this.#waitingChecks >= waitingChecksMin
     const isAsked = this.#isOut || (isSuspect && !node().isAlone)
     if (!isAsked || (await this.probe())) {
       this.#strikes = 0

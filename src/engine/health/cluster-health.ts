@@ -4,12 +4,9 @@
  */
 
 import { BoundedMap } from '../../base/bounded-map.ts'
-import { repairs } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
-import type { Command } from '../../cluster/commands.ts'
 import { isSeated, votersInTheWay } from '../../cluster/control/voters.ts'
 import { stayingStorageCount } from '../../cluster/eligibility.ts'
-import type { Outcome } from '../../cluster/outcome.ts'
 import type { SharedConfig } from '../../config/shared-configs.ts'
 import type { Clock } from '../../io/clock.ts'
 import { type FailureSources, ServiceLifetime } from '../../io/lifetime.ts'
@@ -25,7 +22,6 @@ import {
   storeStopped,
 } from '../api/cluster-findings.ts'
 import type { BrokerEvent, ClusterEvent } from '../api/events.ts'
-import { raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
 import type { CorruptionReport } from '../api/services.ts'
 import type { Health, RemoteReplicas, Storage, Topic } from '../api/storage.ts'
 import { ReplicationStatusCache } from '../partition/redundancy-cache.ts'
@@ -249,11 +245,6 @@ export class ClusterHealth implements Health {
     const node = this.#deps.node()
     const own = this.#deps.storage.integrity.corruptReplicas()
     return reportOf(node, new Map(ofOthers).set(node.peer.nodeId, own))
-  }
-
-  async proposeRepair(command: Command): Promise<Outcome> {
-    const node = this.#deps.node()
-    return (await raiseLevelPastDownNodes(node, repairs)) ?? node.propose(command)
   }
 
   #logSoon(): void {

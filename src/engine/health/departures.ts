@@ -3,7 +3,6 @@
  * (`cluster/departures.ts`), and the controller does the work of a drain. An interrupted request can be repeated.
  */
 
-import { elastic, shrinking } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { type CommandOf, transactionTopicName } from '../../cluster/commands.ts'
 import { hasLeft, lowerFactorAdvice, someOf, whyNotState } from '../../cluster/departures.ts'
@@ -11,7 +10,6 @@ import { mayStore } from '../../cluster/eligibility.ts'
 import { type Refused, refused } from '../../cluster/outcome.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Node } from '../../node/node.ts'
-import { nodesText } from '../api/cluster-findings.ts'
 import {
   type DepartureRequest,
   type DepartureService,
@@ -20,7 +18,6 @@ import {
   type NodeRemovalResult,
 } from '../api/departures.ts'
 import { isUndecided } from '../api/faults.ts'
-import { outdatedNodes, proposeAtLevel, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
 import type { Topic } from '../api/storage.ts'
 import { drainOf } from './drain-progress.ts'
 
@@ -114,11 +111,7 @@ export class NodeDepartures implements DepartureService {
     const command = { do: 'setNodeState', ...change, nowMs: this.#clock.nowMs() } as const
     const isSo = () => this.stateOf(change.nodeId) === change.state
     if (isSo()) return unchanged
-    // Raising the feature level prevents a downgrade, so the higher level (`shrinking`) is used only for a drain that
-    // needs it.
-    const level = whyNotState(node.metadata, command) === null ? elastic : shrinking
-    const refusal = this.#whyNot(command, level) ?? (await this.#raiseLevel(level, change.state === 'lost'))
-    const outcome = refusal ?? (await proposeAtLevel(node, command))
+    const outcome = this.#whyNot(command) ?? (await node.propose(command))
     if (outcome.ok) return { ...unchanged, isChanged: true }
     if (isSo()) return unchanged
     return failed(outcome.error === 'UNKNOWN' ? 'BROKER_ID_NOT_REGISTERED' : 'INVALID_REQUEST', outcome.message)
@@ -129,9 +122,9 @@ export class NodeDepartures implements DepartureService {
    * `min.insync.replicas` is also an obstacle, it is reported first, because a lower replication factor would then fail
    * every write with acks=all.
    */
-  #whyNot(command: CommandOf<'setNodeState'>, level: number): Refused | null {
+  #whyNot(command: CommandOf<'setNodeState'>): Refused | null {
     const { metadata } = this.#node()
-    const refusal = whyNotState(metadata, command, Math.max(level, metadata.featureLevel))
+    const refusal = whyNotState(metadata, command)
     const isAboutFactors = refusal?.message.endsWith(lowerFactorAdvice) ?? command.state === 'draining'
     if (!isAboutFactors) return refusal
     const left = [...metadata.nodes].filter(([nodeId, one]) => nodeId !== command.nodeId && mayStore(one)).length
@@ -147,17 +140,6 @@ export class NodeDepartures implements DepartureService {
       'INVALID',
       `without node ${command.nodeId} too few nodes are left for the min.insync.replicas of ${names}; ${todo}`,
     )
-  }
-
-  /** A dead node cannot be upgraded, so its removal ignores outdated nodes that are down. */
-  async #raiseLevel(level: number, passesOverDown: boolean): Promise<Refused | null> {
-    const node = this.#node()
-    const old = outdatedNodes(node.metadata, level).filter(
-      nodeId => !passesOverDown || node.metadata.nodes.get(nodeId)?.isUp === true,
-    )
-    if (old.length === 0) return raiseLevelPastDownNodes(node, level)
-    const message = `${nodesText(old)} ${old.length === 1 ? 'runs' : 'run'} an earlier release: upgrade all nodes first`
-    return { ok: false, error: 'FEATURE', message }
   }
 }
 

@@ -3,7 +3,6 @@
  * whether it has stopped using the object store, and whether the metadata may count replicas that its backup lacks.
  */
 
-import { repairs } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { segmentId } from '../../cluster/state/record-tables.ts'
 import type { SharedConfig } from '../../config/shared-configs.ts'
@@ -86,7 +85,7 @@ export async function askNodeHealth(node: Node, ask: AskNode): Promise<ReadonlyM
 export async function askDownNodes(node: Node, ask: AskNode): Promise<NodeProblem[]> {
   const responses = node.connectedPeers.map(async ({ nodeId, incarnation }): Promise<NodeProblem[]> => {
     const known = node.metadata.nodes.get(nodeId)
-    if (known?.isUp !== false || known.featureLevel < repairs) return []
+    if (known?.isUp !== false) return []
     const response = await ask(nodeId, nodeHealthApi, {}, downResponseMsMax)
     if (response?.errorCode !== 0) return []
     const hung = response.problems.filter(({ code }) => code === 'DISK_HUNG') as NodeProblem[]
@@ -98,12 +97,7 @@ export async function askDownNodes(node: Node, ask: AskNode): Promise<NodeProble
   return (await Promise.all(responses)).flat()
 }
 
-/** Skips nodes that are down or not connected, which health reports anyway, and nodes of an earlier release. */
+/** Skips nodes that are down or not connected, which health reports anyway. */
 function nodesToAsk(node: Node): NodeId[] {
-  return [...node.connectedPeers]
-    .map(({ nodeId }) => nodeId)
-    .filter(nodeId => {
-      const known = node.metadata.nodes.get(nodeId)
-      return known?.isUp === true && known.featureLevel >= repairs && node.isLive(nodeId)
-    })
+  return [...node.connectedPeers].map(({ nodeId }) => nodeId).filter(nodeId => node.isLive(nodeId))
 }

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { newestFeatureLevel } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { Node } from '../../cluster/state/nodes.ts'
@@ -9,7 +8,7 @@ import { sharingFindings } from './shared-listeners.ts'
 type Given = readonly [nodeId: number, host: string, more?: Partial<Node>]
 
 function findingsOf(...nodes: readonly Given[]) {
-  const usual = { isUp: true, state: 'active', featureLevel: newestFeatureLevel } as const
+  const usual = { isUp: true, state: 'active' } as const
   const registered = nodes.map(
     ([nodeId, host, more]) =>
       [nodeId as NodeId, { ...usual, addresses: [{ name: 'kafka', host, port: 9092 }], ...more }] as const,
@@ -23,7 +22,7 @@ function findingsOf(...nodes: readonly Given[]) {
 
 describe('the health check for brokers that advertise the same address', () => {
   it('reports nothing for brokers with their own addresses, whatever their ids and releases', () => {
-    assert.deepEqual(findingsOf([1, 'a', { featureLevel: 12 }], [sharedBrokerId, 'b']), { problems: '', notes: '' })
+    assert.deepEqual(findingsOf([1, 'a'], [sharedBrokerId, 'b']), { problems: '', notes: '' })
   })
 
   it('gives a note, and reports no problem, if all brokers advertise one address', () => {
@@ -42,17 +41,5 @@ describe('the health check for brokers that advertise the same address', () => {
 
   it('reports a node whose id equals the broker id that clients see at the shared address', () => {
     assert.match(findingsOf([1, 'lb'], [sharedBrokerId, 'lb']).problems, /node 1000000000 has the id .* cluster drain/)
-  })
-
-  it('asks to upgrade brokers of an earlier release, but not lost nodes or storage nodes', () => {
-    const old = { featureLevel: 12 }
-    const { problems } = findingsOf(
-      [1, 'lb', old],
-      [2, 'lb', { ...old, isUp: false }],
-      [3, 'lb', { ...old, isUp: false, state: 'lost' }],
-      [4, 'd', { ...old, role: 'storage' }],
-      [5, 'lb'],
-    )
-    assert.match(problems, /: upgrade nodes 1 and 2, or give each/)
   })
 })

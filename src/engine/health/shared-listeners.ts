@@ -1,22 +1,18 @@
 /** Health findings about listeners that several brokers advertise at one address. */
 
-import { forwarding } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
-import { hasBrokerRole } from '../../cluster/eligibility.ts'
 import { type SharedListener, sharedBrokerId, sharedListeners } from '../../cluster/shared-address.ts'
 import type { Node } from '../../cluster/state/nodes.ts'
 import { type ClusterNote, type ClusterProblem, type Findings, nodesText } from '../api/cluster-findings.ts'
 
-type Registered = Pick<Node, 'isUp' | 'state' | 'role' | 'addresses' | 'featureLevel'>
+type Registered = Pick<Node, 'isUp' | 'state' | 'role' | 'addresses'>
 
 export function sharingFindings(registered: ReadonlyMap<NodeId, Registered>): Findings {
   const nodes = [...registered].map(([nodeId, node]) => ({ ...node, nodeId })).sort((a, b) => a.nodeId - b.nodeId)
   const shared = sharedListeners(nodes)
-  const outdated = nodes.filter(node => hasBrokerRole(node) && node.state !== 'lost' && node.featureLevel < forwarding)
   const messages = shared.flatMap(listener => [
     ...(listener.others.length > 0 ? [partialText(listener)] : []),
     ...(registered.has(sharedBrokerId) ? [reservedIdText(listener)] : []),
-    ...(outdated.length > 0 ? [outdatedText(listener, outdated)] : []),
   ])
   return {
     problems: messages.map((message): ClusterProblem => ({ code: 'ADDRESS_CONFLICT', message })),
@@ -44,10 +40,4 @@ function partialText(shared: SharedListener): string {
 function reservedIdText(shared: SharedListener): string {
   const fact = `${sharedText(shared)}, and node ${sharedBrokerId} has the id that its clients see for the whole cluster`
   return `${fact}: add a node with another id, then run tidelog cluster drain ${sharedBrokerId} --wait and tidelog cluster remove ${sharedBrokerId}`
-}
-
-function outdatedText(shared: SharedListener, outdated: readonly { readonly nodeId: NodeId }[]): string {
-  const nodes = nodesText(outdated.map(({ nodeId }) => nodeId))
-  const fact = `${sharedText(shared)}, which the release of ${nodes} does not support, so clients there can lose records`
-  return `${fact}: upgrade ${nodes}, or give each broker its own advertised address`
 }

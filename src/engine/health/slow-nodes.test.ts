@@ -24,7 +24,7 @@ test('health does not blame the network for the lag of a node that is down', () 
   assert.deepEqual(causesOfLag([], false), [])
 })
 
-test('health reports that node leases were lengthened, and the feature level that this needs', () => {
+test('health reports that node leases were lengthened', () => {
   const [note] = slownessNotes({ all: { slowdown: 1, symptoms: [] }, sick: new Set() }, metadataOf(true, 9047))
-  assert.match(note?.message ?? '', /^leases last 9 s .* feature level 15/)
+  assert.match(note?.message ?? '', /^leases last 9 s while their renewals are late/)
 })

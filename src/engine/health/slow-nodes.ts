@@ -37,8 +37,7 @@ export function slownessNotes(
     )
   }
   if (leaseMs > 0) {
-    const level = 'this needs feature level 15, so the cluster cannot go back to release 0.5.0'
-    say(`leases last ${Math.round(leaseMs / 1000)} s while their renewals are late; ${level}`)
+    say(`leases last ${Math.round(leaseMs / 1000)} s while their renewals are late`)
   }
   for (const nodeId of sorted(sick)) {
     const message = `node ${nodeId} was slow or kept failing: other nodes lead where they can, until it has been well for a while`

@@ -108,7 +108,7 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
 
   lacks(partition: PartitionId, id: SegmentId): void {
     // A node restored from a backup that is older than the metadata lacks replicas, but is not corrupt.
-    // `recovery/restored-node.ts` corrects the metadata.
+    // `recovery/missing-records.ts` corrects the metadata.
     if (this.#deps.node().awaitsNewGeneration) return
     const stored = this.#deps.replicas.find(id)
     if (stored !== undefined && this.#standingOf(id) === 'damaged') this.whatOfDamaged(id)

@@ -1,6 +1,5 @@
 /** The sources from which the repair of a replica fetches lost data: other replicas and the object store. */
 import { TidelogError } from '../../base/errors.ts'
-import { repairs } from '../../base/feature-levels.ts'
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { flattenRope } from '../../base/rope.ts'
 import { isUploaded, type PartitionId, predecessor, type Segment } from '../../chain/segment.ts'
@@ -128,9 +127,8 @@ export class RepairSources {
   }
 
   async #ask<A extends typeof readSealApi | typeof rollSegmentApi>(nodeId: NodeId, api: A) {
-    const { node, others } = this.#deps
-    const ask = others()?.ask
-    if (ask === undefined || (node().metadata.nodes.get(nodeId)?.featureLevel ?? 0) < repairs) return null
+    const ask = this.#deps.others()?.ask
+    if (ask === undefined) return null
     const body = { ...this.#partition, segment: this.#segment.id }
     return this.#lifetime.within(() => ask(nodeId, api, body as never, callMs))
   }

@@ -1,9 +1,5 @@
-/**
- * Handles a node's request to join the cluster. All checks run before the feature level is raised or a node id is
- * assigned.
- */
+/** Handles a node's request to join the cluster. All checks run before a node id is assigned. */
 
-import { elastic } from '../../base/feature-levels.ts'
 import type { DiskId, NodeId, TopicId } from '../../base/ids.ts'
 import { whyNoId } from '../../cluster/peer-records.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
@@ -11,7 +7,6 @@ import type { Node } from '../../node/node.ts'
 import { anyNode, type JoinResponse, type PeerAddress } from '../../wire/peer-join.ts'
 import { nodesText } from '../api/cluster-findings.ts'
 import { isUndecided } from '../api/faults.ts'
-import { outdatedNodes, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
 
 export interface Admitter {
   readonly node: Node
@@ -53,7 +48,6 @@ async function decide({ node, clusterId, known }: Admitter, request: JoinRequest
   if (refusal !== null) return { is: 'refused', why: refusal.message }
   const unreachable = await request.dialBack()
   if (unreachable !== null) return { is: 'unreachable', why: unreachable }
-  if ((await raiseLevelPastDownNodes(node, elastic)) !== null) return oldRelease(outdatedNodes(node.metadata, elastic))
   const outcome = await node.propose({ do: 'takeNodeId', diskId, wanted, known: withReservedId(node, known()) })
   // On `wait` the joining node retries. If the cause persists, the checks above report it then.
   if (!outcome.ok) return { is: outcome.error === 'INVALID' ? 'refused' : 'wait', why: outcome.message }

@@ -4,7 +4,6 @@
  * any metadata, and the nodes in its settings may be long gone.
  */
 import { isDiskFull } from '../../base/errors.ts'
-import { elastic } from '../../base/feature-levels.ts'
 import type { DiskId, NodeId } from '../../base/ids.ts'
 import { hasLeft } from '../../cluster/departures.ts'
 import type { NodeIdentity } from '../../cluster/identity.ts'
@@ -81,7 +80,7 @@ export class PeerAddressTracker {
     // Ignore metadata from before this start: it may be older than the peers file, and a backup's metadata has the
     // addresses of the original cluster.
     const isCurrent = metadata.nodes.get(peer.nodeId)?.incarnation === peer.incarnation && !node.awaitsNewGeneration
-    if (!isCurrent || metadata.featureLevel < elastic) return
+    if (!isCurrent) return
     this.#publish(node)
     const isFirst = this.#seen === null
     const others = this.#hasNews(metadata) ? this.#othersIn(metadata) : null

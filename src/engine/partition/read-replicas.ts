@@ -4,7 +4,6 @@
  * serves only records that it knows to be committed.
  */
 
-import { elastic } from '../../base/feature-levels.ts'
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { isReplica } from '../../chain/segment.ts'
 import { mayWrite } from '../../cluster/eligibility.ts'
@@ -29,10 +28,10 @@ export function isReadReplica({ node, last, leader }: PartitionState): boolean {
 }
 
 /**
- * Whether consumers may fetch from this node as a follower. Excludes earlier releases, which refuse such fetches. Also
- * excludes nodes that may not lead, because they are draining or not advertised to clients.
+ * Whether consumers may fetch from this node as a follower. Excludes nodes that may not lead, because they are
+ * draining or not advertised to clients.
  */
 function takesConsumers(node: Node, nodeId: NodeId): boolean {
   const record = node.metadata.nodes.get(nodeId)
-  return record !== undefined && record.featureLevel >= elastic && mayWrite(record) && node.isStaying(nodeId)
+  return record !== undefined && mayWrite(record) && node.isStaying(nodeId)
 }

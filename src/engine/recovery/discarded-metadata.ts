@@ -9,7 +9,7 @@ import type { User } from '../../cluster/security-state.ts'
 import type { Node } from '../../node/node.ts'
 import { generationOf } from '../../raft/generations.ts'
 import { type Acl, nameOfCode, operations, patternTypes, permissions, resourceTypes } from '../../security/acl.ts'
-import { listOf } from './restored-node.ts'
+import { listOf } from './missing-records.ts'
 
 export interface DiscardedMetadataDeps {
   readonly node: () => Pick<Node, 'metadata' | 'log'>

@@ -1,6 +1,5 @@
 /** Reconstructs the metadata from the local disk alone, before any other node is contacted. */
 
-import { tieredStorage } from '../../base/feature-levels.ts'
 import { Metadata } from '../../cluster/metadata.ts'
 import { decodeMetadata } from '../../cluster/snapshot.ts'
 import type { Node } from '../../node/node.ts'
@@ -47,11 +46,3 @@ export function metadataAtStart({ snapshot, entries }: Node['log'], membership: 
   }
   return metadata
 }
-
-/**
- * A node saves a metadata snapshot at shutdown for two reasons. The next start then has little of the Raft log to
- * replay. And releases that predate tiered storage cannot read this release's registration entry, but can start from
- * the snapshot as long as they support the feature level.
- */
-export const needsSnapshotAtStop = (node: Node): boolean =>
-  node.isRegistered && (node.metadata.featureLevel < tieredStorage || startsSlowly(node))

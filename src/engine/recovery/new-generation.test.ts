@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { TidelogError } from '../../base/errors.ts'
-import { newestFeatureLevel, recordedCuts } from '../../base/feature-levels.ts'
+import { newestFeatureLevel } from '../../base/feature-levels.ts'
 import type { LogIndex, NodeId, Term } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import type { Command } from '../../cluster/commands.ts'
@@ -20,7 +20,6 @@ class Starting {
   readonly cluster = new MetadataCluster()
   readonly clock = new ManualClock()
   readonly proposed: Command['do'][] = []
-  readonly warnings: string[] = []
   begun = 0
   /** Whether a majority says what was decided. */
   catchUp = async () => true
@@ -41,7 +40,6 @@ class Starting {
       identity: { nodeId, ...start },
       mayHaveLost: start.mayHaveLost ?? false,
       report: () => {},
-      warn: message => void this.warnings.push(message),
       clock: this.clock,
       node: () => ({ metadata, isOver: false, catchUp: () => this.catchUp() }),
       propose: async (command, requestId = id(0xf00 + this.#requests++)) => {
@@ -67,23 +65,6 @@ it('a start after a possible data loss skips producer ids, but is not treated as
   const alone = new Starting('')
   await alone.start(node(1), { ...inGeneration, mayHaveLost: true })
   assert.deepEqual(alone.proposed, ['allocateProducerIds'])
-})
-
-it('a restore warns if the feature level is too low to roll back the committed offsets of groups', async () => {
-  const warnings = []
-  for (const [level, name] of [
-    [recordedCuts - 1, '__consumer_offsets'],
-    [recordedCuts - 1, 'orders'],
-    [recordedCuts, '__consumer_offsets'],
-  ] as const) {
-    const alone = new Starting('')
-    const { metadata } = alone.cluster
-    metadata.featureLevel = level
-    alone.cluster.createTopic(1, 1, { replicas: 1, minInsync: 1 }, name)
-    await alone.start(node(1), { ...ofOlderState, segmentIdBefore: metadata.nextSegmentId })
-    warnings.push(alone.warnings.filter(message => message.startsWith('committed offsets do not fall back')).length)
-  }
-  assert.deepEqual(warnings, [1, 0, 0])
 })
 
 it('a restore of a cluster is recorded in the metadata once, however late its last node starts', async () => {

@@ -9,7 +9,6 @@ import { isTransient, TidelogError } from '../../base/errors.ts'
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import type { Command } from '../../cluster/commands.ts'
-import { lacksCuts } from '../../cluster/cuts.ts'
 import { beginGenerationCommand, generationRequestId, hasBegunSince } from '../../cluster/generations.ts'
 import { goesOn, hasRun, type NodeIdentity, notStateless, sameEra, saveIdentity } from '../../cluster/identity.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
@@ -30,7 +29,6 @@ export interface NewGenerationDeps {
   /** Whether Raft entries may have been lost with a corrupt part of the journal. */
   readonly mayHaveLost: boolean
   readonly report: (event: LogEvent) => void
-  readonly warn: (message: string) => void
   readonly clock: Clock
   readonly node: () => Pick<Node, 'catchUp' | 'isOver'> & { readonly metadata: Metadata }
   readonly propose: (command: Command, requestId?: TopicId) => Promise<Outcome>
@@ -115,16 +113,10 @@ async function begin(deps: NewGenerationDeps): Promise<void> {
   const { identity, mayHaveLost, report, clock, propose, saveMetadata, noteBegun } = deps
   if (mayHaveLost) {
     report({ event: 'damage', what: 'the newest changes of topics and producer ids may be among what is lost' })
-    // Skipping producer ids needs no higher feature level, because every release supports the command.
     await skipProducerIds({ nodeId: identity.nodeId as NodeId, clock, propose })
   }
   if (identity.newLife === goesOn) return
-  if (!(await isBegun(deps, Math.max(identity.newLife, sameEra)))) return
-  if (lacksCuts(deps.node().metadata)) {
-    deps.warn(
-      'committed offsets do not fall back after this restore, because a node last ran release 0.6.0 or earlier. Before producers write, reset the offsets of each group that is beyond the end of a partition, or it skips new records',
-    )
-  }
+  await proposeGeneration(deps, Math.max(identity.newLife, sameEra))
   try {
     // Save the metadata locally before a snapshot of the new era is uploaded. If a starting node finds an era in the
     // object store that its local snapshot lacks, the node assumes that another instance of the cluster owns the store.
@@ -137,11 +129,7 @@ async function begin(deps: NewGenerationDeps): Promise<void> {
   noteBegun()
 }
 
-/**
- * Begins the new generation. Returns false if a node runs an earlier release; this node then serves anyway, and the
- * next start tries again.
- */
-async function isBegun({ identity, node, propose, clock }: NewGenerationDeps, era: number): Promise<boolean> {
+async function proposeGeneration({ identity, node, propose, clock }: NewGenerationDeps, era: number): Promise<void> {
   const outcome = await untilDecided(clock, async () => {
     // Catch up with the controller first. A node is registered before it has the current metadata, and its own may not
     // show that another node has already begun the generation.
@@ -155,7 +143,7 @@ async function isBegun({ identity, node, propose, clock }: NewGenerationDeps, er
     return propose(generation, generationRequestId(generation, metadata))
   })
   // STALE means that another node has already begun the generation.
-  return outcome.ok || outcome.error === 'STALE'
+  if (!outcome.ok && outcome.error !== 'STALE') throw new TidelogError('REFUSED', outcome.message)
 }
 
 /** More producer ids than any node gives out between two reads of its metadata. */

@@ -3,7 +3,6 @@
  * nodes' data. This file is pure.
  */
 
-import { rejoins } from '../../base/feature-levels.ts'
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
   fenceQuorumOf,
@@ -148,7 +147,7 @@ export class RecoveryPlanner {
   #longestOf(segment: Segment): Remnant {
     // A disk that has rejoined is not a listed replica, but may have the most records of an open segment. A cache copy
     // does not count, because it is not valid after its process ends.
-    const mayHaveRejoined = segment.end === null && this.#metadata.featureLevel >= rejoins
+    const mayHaveRejoined = segment.end === null
     const isCache = ({ nodeId }: Member) => nodeId === segment.writer && writesToCache(segment)
     const counts = (one: Member) => isReplica(segment, one) || (mayHaveRejoined && !isCache(one))
     const held = (this.#held.get(segment.id) ?? []).filter(counts)

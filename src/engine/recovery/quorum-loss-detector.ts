@@ -118,8 +118,7 @@ function adviceOf({ raft, peer, connectedPeers }: Watched, isStateless: boolean)
 const damagedText = (nodeIds: readonly NodeId[]) =>
   `${nodesText(nodeIds)} may have lost the newest metadata to a corrupt journal, and can vote only together with all other voters`
 
-const allPresentAdvice =
-  'All voters run, so the node with the most complete metadata should be elected soon. If it runs release 0.8.0 or earlier, upgrade it'
+const allPresentAdvice = 'All voters run, so the node with the most complete metadata should be elected soon'
 
 export function nodesText(nodeIds: readonly NodeId[]): string {
   const sorted = nodeIds.toSorted((a, b) => a - b)

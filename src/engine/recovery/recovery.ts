@@ -4,12 +4,10 @@
  * a plan, and applies it as one metadata command, so that it is atomic across a crash.
  */
 
-import { repairs } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import type { RestoredSegment } from '../../chain/events.ts'
 import type { Partition, PartitionId } from '../../chain/segment.ts'
 import { type CommandOf, encodeCommand } from '../../cluster/commands.ts'
-import { needsLevelForCuts } from '../../cluster/cuts.ts'
 import { beginGenerationCommand } from '../../cluster/generations.ts'
 import { randomId } from '../../cluster/identity.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
@@ -19,7 +17,6 @@ import type { Random } from '../../io/random.ts'
 import type { Node } from '../../node/node.ts'
 import { isVoter, majorityOf, membershipEntryOf, votersOf } from '../../raft/membership.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { outdatedNodes, proposeAtLevel, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
 import {
   type RecoverRequest,
   type RecoverResponse,
@@ -181,7 +178,7 @@ export class DisasterRecovery implements RecoveryService {
       skippedIds,
       leaderEpoch,
       nowMs,
-      recordsCuts: needsLevelForCuts(metadata, response.survivors),
+      recordsCuts: true,
     }
     // Only this node votes at first. The controller promotes as many of the others as are needed once they have caught
     // up.
@@ -242,17 +239,14 @@ export class DisasterRecovery implements RecoveryService {
     }
     if (stuck.some(id => metadata.partition(id) !== before(id))) return refusalOf(changedMeanwhile)
     const plans = stuck.map(id => planner.plan(id, true))
-    const plan = responseOf(metadata, node.peer.nodeId, survivors, plans)
-    const response = { ...plan, outdatedNodes: outdatedNodes(metadata, repairs) }
+    const response = responseOf(metadata, node.peer.nodeId, survivors, plans)
     if (!request.isAccepted) return response
     const refusal = whyOtherPlan(request, response)
     if (refusal !== null) return refusal
-    const tooOld = await raiseLevelPastDownNodes(node, repairs)
-    if (tooOld !== null) return refusalOf(tooOld.message)
     for (const { id, remnants, losses } of plans) {
       const about = { topicId: id.topicId, partition: id.index, version: before(id).version, remnants }
       const nowMs = this.#deps.clock.nowMs()
-      const outcome = await proposeAtLevel(node, {
+      const outcome = await node.propose({
         do: 'recoverPartition',
         ...about,
         survivors: response.survivors,
@@ -297,7 +291,7 @@ function upNodes({ nodes }: Metadata) {
 
 function refuseSilent(nodes: readonly { readonly nodeId: NodeId }[]): RecoverResponse {
   const text = nodesText(nodes.map(({ nodeId }) => nodeId))
-  return refusalOf(`${text} did not report what is on disk; every node that runs needs this release or a later one`)
+  return refusalOf(`${text} did not report what is on disk; try again`)
 }
 
 function responseOf(

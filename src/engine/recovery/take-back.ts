@@ -4,8 +4,6 @@
  * The node adds to the metadata its replicas of data that the cluster lacks. Records that it cannot add are
  * saved to separate files. Every step is idempotent.
  */
-import { TidelogError } from '../../base/errors.ts'
-import { rejoins } from '../../base/feature-levels.ts'
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope } from '../../base/rope.ts'
 import type { RestoredSegment } from '../../chain/events.ts'
@@ -28,10 +26,9 @@ import { syncFile, syncFolder } from '../../log/disk/whole-file.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import { proposeAtLevel, raiseLevelPastDownNodes } from '../api/propose-at-level.ts'
 import { untilDecided } from '../api/until-decided.ts'
+import { listOf } from './missing-records.ts'
 import { lacksFenceQuorum } from './plan.ts'
-import { listOf } from './restored-node.ts'
 
 export interface TakeBackDeps {
   readonly clock: Clock
@@ -59,10 +56,9 @@ export async function takeBack(deps: TakeBackDeps): Promise<void> {
     const offer = offerOf(deps, restored)
     return offer === null ? [] : [{ replica: restored, offer }]
   })
-  if (offers.some(({ offer }) => offer === 'for recovery' || offer.do === 'takeBack')) await raiseLevel(deps)
   for (let from = 0; from < offers.length; from += proposalsMax) {
     const some = offers.slice(from, from + proposalsMax).map(async ({ replica: restored, offer }) => {
-      const isTaken = offer !== 'for recovery' && (await untilDecided(clock, () => proposeAtLevel(node, offer))).ok
+      const isTaken = (await untilDecided(clock, () => node.propose(offer))).ok
       if (isTaken && restored.end > restored.base)
         taken.push(`offsets ${restored.base} to ${restored.end - 1} of ${nameOf(restored)}`)
     })
@@ -85,10 +81,10 @@ export async function takeBack(deps: TakeBackDeps): Promise<void> {
 }
 
 /**
- * The command that offers a replica to the cluster, or null if the cluster does not need it. `for recovery` means that
- * an operator must decide where the segment ends, and `cluster recover --topic` will count this replica.
+ * The command that offers a replica to the cluster, or null if the cluster does not need it. Also null if an
+ * operator must decide where the segment ends; `cluster recover --topic` then counts this replica.
  */
-function offerOf({ node, wholeThrough }: TakeBackDeps, restored: RestoredSegment): Command | 'for recovery' | null {
+function offerOf({ node, wholeThrough }: TakeBackDeps, restored: RestoredSegment): Command | null {
   const { metadata, peer: replica } = node
   const partition = metadata.partition(restored.partition)
   const segment = partition?.chain.find(({ id }) => id === restored.segment)
@@ -102,8 +98,8 @@ function offerOf({ node, wholeThrough }: TakeBackDeps, restored: RestoredSegment
   const command = { do: 'takeBack', ...about, end: restored.end, bytes: restored.bytes ?? 0 } as const
   if (segment.end === null) {
     const disks = [...metadata.nodes].map(([nodeId, { diskId }]) => ({ nodeId, diskId }))
-    if (!lacksFenceQuorum(partition, disks)) return null
-    return segment.replicas.length === 1 && segment.writerIncarnation <= wholeThrough ? command : 'for recovery'
+    const isWhole = segment.replicas.length === 1 && segment.writerIncarnation <= wholeThrough
+    return isWhole && lacksFenceQuorum(partition, disks) ? command : null
   }
   if (segment.state !== 'sealed' || isUploaded(segment) || restored.end <= uploadedEnd(segment)) return null
   if (isTooLong(restored, segment)) return null
@@ -122,16 +118,6 @@ const isTooLong = ({ base, sealedEnd, commit = base }: RestoredSegment, { end }:
 /** Only live nodes count, because a node that is down may never return. */
 const isServedByOthers = (node: Node, segment: Segment) =>
   otherHolders(node.metadata.nodes, segment, node.peer.nodeId).some(nodeId => node.isLive(nodeId))
-
-async function raiseLevel({ clock, node }: TakeBackDeps): Promise<void> {
-  const raise = async () => (await raiseLevelPastDownNodes(node, rejoins)) ?? ({ ok: true, value: 0 } as const)
-  const outcome = await untilDecided(clock, raise)
-  if (outcome.ok) return
-  throw new TidelogError(
-    'CONFIG',
-    `this data directory has records that the cluster lacks, but ${outcome.message}; upgrade all nodes, then start this one again`,
-  )
-}
 
 /**
  * The offset from which the replica has records that the partition's log lacks, other than those removed by retention

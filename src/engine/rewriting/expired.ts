@@ -7,13 +7,11 @@
  *     only the store has it        ──► an object with that state and an empty batch replaces it
  */
 
-import { diskless, untiering } from '../../base/feature-levels.ts'
 import { isDiskless, isGivenUp, isUploaded, type Partition, type Segment } from '../../chain/segment.ts'
 import { completeReplicas } from '../../cluster/chain-changes.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { batchOffsetsMax } from '../../log/compaction/empty-batches.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
-import { outdatedNodes } from '../api/propose-at-level.ts'
 
 export interface Expired {
   readonly segment: Segment
@@ -33,10 +31,3 @@ export function expiredInStore(metadata: Metadata, { chain, logStartOffset }: Pa
   const isOnDisks = !isDiskless(segment) && completeReplicas(segment, metadata) >= segment.ackQuorum
   return isOnDisks || isUploaded(segment) ? { segment, isOnDisks } : null
 }
-
-/**
- * Whether all nodes support the command that removes expired records from the object store. The records stay until they
- * do.
- */
-export const mayErase = (metadata: Metadata, { isOnDisks }: Expired): boolean =>
-  outdatedNodes(metadata, isOnDisks ? untiering : diskless).length === 0

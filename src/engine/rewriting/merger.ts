@@ -18,7 +18,7 @@ import { isOfObject } from '../../objects/directory.ts'
 import type { PartitionStore, Topic } from '../api/storage.ts'
 import { isTopicUnchanged, proposeOrNull, type TieringTask } from '../tiering/deps.ts'
 import { DamagedRuns } from './damaged-runs.ts'
-import { type Expired, expiredInStore, mayErase } from './expired.ts'
+import { type Expired, expiredInStore } from './expired.ts'
 import { mergeRulesOf, mergesTiered, nextMerge } from './merge-policy.ts'
 import { beginMerge, type SegmentRewriteDeps } from './rewrite.ts'
 
@@ -63,18 +63,18 @@ export class SegmentMerger implements TieringTask {
   }
 
   #runOf({ topic, partition }: Due): readonly Segment[] | Expired | null {
-    const { node, clock, isOpen, mayMerge, configuredSettingsOf } = this.#deps
+    const { node, clock, isOpen, configuredSettingsOf } = this.#deps
     if (!knowsProducers(partition) || !isOpen() || !isTopicUnchanged(this.#deps, topic)) return null
     const record = node().metadata.partition(partition)
     if (record === null || this.#settled.get(record) === topic.settings) return null
     if ((this.#postponed.get(partition) ?? 0) > clock.monotonicMs()) return null
     const expired = expiredInStore(node().metadata, record)
-    if (expired !== null) return mayErase(node().metadata, expired) ? expired : null
+    if (expired !== null) return expired
     const rules = mergeRulesOf(configuredSettingsOf(topic))
     const sound = this.#damaged.behind(partition, record)
     const run = nextMerge(sound, rules) ?? (mergesTiered(topic) ? nextMerge(sound, rules, 'released') : null)
     if (run === null) this.#settled.set(sound, topic.settings)
-    return run === null || run.some(isDiskless) || mayMerge() ? run : null
+    return run
   }
 
   async #mergeAll(due: Due): Promise<void> {

@@ -26,13 +26,11 @@ export interface SegmentRewriteDeps extends TieringDeps {
   /** Whether this cluster may write to the object store. */
   readonly isOpen: () => boolean
   readonly pace: ByteRateLimiter
-  /** Whether this node may propose `mergeSealed` (`merge-level.ts`). */
-  readonly mayMerge: () => boolean
   /** Like `Topic.settings`, but with a `segment.ms` that is not shortened for the sake of early uploads. */
   readonly configuredSettingsOf: (topic: Topic) => TopicSettings
 }
 
-type WriteDeps = Omit<SegmentRewriteDeps, 'mayMerge' | 'configuredSettingsOf'>
+type WriteDeps = Omit<SegmentRewriteDeps, 'configuredSettingsOf'>
 
 /** The delay before a retry after a concurrent change of the partition's metadata. */
 const staleMs = 50

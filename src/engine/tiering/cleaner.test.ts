@@ -96,7 +96,7 @@ describe('the cleanup of the object store', () => {
       get isOpen() {
         return snapshots.isOpen
       },
-      everySnapshotHas: () => snapshots.hasAll,
+      hasCommands: () => snapshots.hasAll,
       checkAgain: async () => {
         snapshots.lists++
         return snapshots.isOurs
@@ -128,7 +128,7 @@ describe('the cleanup of the object store', () => {
     store.before = () => {
       throw new TidelogError('STORE_BUSY', 'away')
     }
-    const next = new ObjectCleaner(deps, { isOpen: true, everySnapshotHas: () => true, checkAgain: async () => true })
+    const next = new ObjectCleaner(deps, { isOpen: true, hasCommands: () => true, checkAgain: async () => true })
     await next.check()
     assert.equal(condemned.size, 1)
     store.before = () => {}
@@ -148,7 +148,7 @@ describe('the cleanup of the object store', () => {
       lookups++
       return deps.topics()
     }
-    const snapshots = { isOpen: true, everySnapshotHas: () => true, checkAgain: async () => true }
+    const snapshots = { isOpen: true, hasCommands: () => true, checkAgain: async () => true }
     await new ObjectCleaner({ ...deps, topics }, snapshots).check()
     assert.deepEqual([metadata.condemned.size, lookups], [0, 1])
   })

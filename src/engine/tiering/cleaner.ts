@@ -31,7 +31,7 @@ interface Seen {
   attempts: number
 }
 
-export type CleanerSnapshots = Pick<MetadataSnapshots, 'isOpen' | 'everySnapshotHas' | 'checkAgain'>
+export type CleanerSnapshots = Pick<MetadataSnapshots, 'isOpen' | 'hasCommands' | 'checkAgain'>
 
 export class ObjectCleaner implements TieringTask {
   readonly name = 'deleting in the object store'
@@ -85,8 +85,8 @@ export class ObjectCleaner implements TieringTask {
       if (seen === undefined || seen.attempts >= attemptsMax || seen.index > heard) continue
       // A deleted topic has no readers, so it needs no delay.
       const delayMs = delays.get(topicIn(key)) ?? 0
-      // `everySnapshotHas` also triggers new snapshots until none in the store needs the object.
-      if (now - seen.sinceMs >= delayMs && this.#snapshots.everySnapshotHas(applied)) due.push(key)
+      // The metadata in the store must not need the object either.
+      if (now - seen.sinceMs >= delayMs && this.#snapshots.hasCommands(applied)) due.push(key)
     }
     return due
   }

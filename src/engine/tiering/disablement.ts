@@ -3,8 +3,8 @@
  * objects are removed from the metadata and then deleted (`cleaner.ts`). Segments that only the object store had were
  * deleted with the config change (`config/tiering-rules.ts`).
  *
- * Only the topic's owner can ask for that, by `remote.log.delete.on.disable` or by ending `tidelog.flush=store`. A topic
- * that merely lost a broker's default for `remote.storage.enable` keeps its objects until retention deletes them.
+ * Only the topic's owner can ask for that, in the topic's own configs. A topic that merely lost a broker's default for
+ * `remote.storage.enable` keeps its objects until retention deletes them.
  *
  * The store may have the only intact copy of a segment. Such corruption on disk can go unnoticed in the metadata,
  * because reads fall back to the store. So a local replica is fully read and verified first.
@@ -40,7 +40,7 @@ export class TieringDisablement implements TieringTask {
       for (const { index } of topic.partitions) {
         const id = { topicId: topic.id, index }
         const chain = node().metadata.partition(id)?.chain ?? []
-        if (deletesOnDisable(topic.configs) || chain.some(isDiskless)) await this.#leave(id, topic)
+        if (isDisabledByOwner(topic) || chain.some(isDiskless)) await this.#leave(id, topic)
         if (meter.isFullWith(chain.length + 1)) await lifetime.sleep(0)
       }
     }
@@ -102,3 +102,5 @@ export class TieringDisablement implements TieringTask {
     }
   }
 }
+
+const isDisabledByOwner = ({ configs }: Topic) => configs.has('remote.storage.enable') || deletesOnDisable(configs)

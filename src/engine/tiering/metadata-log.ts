@@ -1,14 +1,12 @@
 /**
- * The Raft leader's writer of the metadata log in the object store, used from feature level 11 on. It buffers the
- * commands that the store lacks, and `metadata-snapshots.ts` decides when they are uploaded:
+ * The Raft leader's writer of the metadata log in the object store. It buffers the commands that the store lacks, and
+ * `metadata-snapshots.ts` decides when they are uploaded:
  *
  *     snapshot ──► put commands ──► list m/: no later era? ──► stored (`node/stored-metadata.ts`) ──► put commands …
  *
- * Each leader begins with a snapshot, so it needs nothing from the previous leader. That snapshot has level 11, which
- * also makes an older release refuse the store instead of restoring it without the log.
+ * Each leader begins with a snapshot, so it needs nothing from the previous leader.
  */
 
-import { diskless } from '../../base/feature-levels.ts'
 import type { TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { decodeCommand } from '../../cluster/commands.ts'
@@ -65,14 +63,6 @@ export class MetadataLogUploader {
     this.#deps = deps
   }
 
-  /**
-   * Whether the feature level enables the metadata log in the object store. Below that level the store has only
-   * snapshots.
-   */
-  get isUsed(): boolean {
-    return this.#deps.node().metadata.featureLevel >= diskless
-  }
-
   /** Whether commands can be uploaded. If not, a snapshot must come first. */
   get isOpen(): boolean {
     return this.#isOpen && this.#tail?.era === this.#deps.node().metadata.era
@@ -85,7 +75,7 @@ export class MetadataLogUploader {
   /** Whether anything is waiting for this leader's next upload. */
   get isWanted(): boolean {
     const { isLeader, stored } = this.#deps.node()
-    return isLeader && this.isUsed && (!this.isOpen || !stored.has(stored.wanted))
+    return isLeader && (!this.isOpen || !stored.has(stored.wanted))
   }
 
   onCommand(encoded: Buffer): void {
@@ -110,7 +100,6 @@ export class MetadataLogUploader {
    * stored and the store is known to have no later era.
    */
   beginSnapshot(): (bytes: number) => void {
-    if (!this.isUsed) return () => {}
     const { metadata, stored } = this.#deps.node()
     const { era, applied, nextProducerId } = metadata
     // A metadata log that is already being written continues across the snapshot, so that a restore can fall back to
@@ -156,7 +145,6 @@ export class MetadataLogUploader {
    */
   async prune(oldest: LogPosition): Promise<void> {
     const { store, clusterId } = this.#deps
-    if (!this.isUsed) return
     try {
       for await (const page of logPages(store, clusterId)) {
         const old = page.filter(one => !isAfter(one, oldest)).map(({ key }) => key)
@@ -171,7 +159,6 @@ export class MetadataLogUploader {
   /** The last command of the stored metadata log after `snapshot`; null if there is none. */
   async lastCommand(snapshot: LogPosition): Promise<{ readonly applied: number; readonly requestId: TopicId } | null> {
     const { store, clusterId } = this.#deps
-    if (!this.isUsed) return null
     const keys = (await listLogAfter(store, clusterId, snapshot)).filter(({ era }) => era === snapshot.era)
     const newest = keys.toSorted((a, b) => a.last - b.last).at(-1)
     if (newest === undefined) return null

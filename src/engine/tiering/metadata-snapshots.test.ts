@@ -1,17 +1,19 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { TidelogError } from '../../base/errors.ts'
+import { floorLevel } from '../../base/feature-levels.ts'
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
+import { encodeCommand } from '../../cluster/commands.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { disk } from '../../cluster/testing/cluster.ts'
 import { tieringSettings } from '../../config/tiering-settings.ts'
 import { ManualClock } from '../../io/testing/clock.ts'
 import { MemoryDisk } from '../../io/testing/disk.ts'
+import { MetadataUploadTracker } from '../../node/stored-metadata.ts'
 import { listMetadata } from '../../objects/metadata-folder.ts'
 import { restoreDisk } from '../../objects/restore/restoring.ts'
 import { clusterId, MemoryStore, StoredCluster } from '../../objects/testing/stored-cluster.ts'
-import { proposeAtLevel } from '../api/propose-at-level.ts'
 import { MetadataSnapshots } from './metadata-snapshots.ts'
 import type { SnapshotSourceNode } from './ownership-check.ts'
 
@@ -31,8 +33,16 @@ class Incarnation {
   constructor(store: MemoryStore, metadata: Metadata, incarnation = 1, isOlder = false, isAccepted = false) {
     this.isOlder = isOlder
     this.metadata = metadata
+    metadata.featureLevel = floorLevel
     const nodeId = 1 as NodeId
     const name = () => ({ nodeId, incarnation, number: this.#numbers++ })
+    const stored = new MetadataUploadTracker({ metadata, isLeader: true, others: [], ports: this } as never)
+    const apply = metadata.apply.bind(metadata)
+    metadata.apply = (command, requestId) => {
+      const outcome = apply(command, requestId)
+      stored.copier?.onCommand(encodeCommand(command, requestId))
+      return outcome
+    }
     const node = () => {
       const { isLeader } = this
       const raft = { applied: 5, term: 3, snapshot: null, termOf: () => 3, membership: [], votedFor: null }
@@ -44,7 +54,8 @@ class Incarnation {
         metadata,
         raft,
         peer,
-        stored: {},
+        stored,
+        catchUp: async () => true,
       } as never as SnapshotSourceNode
     }
     this.snapshots = new MetadataSnapshots({
@@ -66,8 +77,7 @@ class Incarnation {
       },
       nextName: name,
       topics: () => [{ id: 'aa'.repeat(16), partitions: [{ highWatermark: this.highWatermark }] }] as never,
-      propose: command =>
-        proposeAtLevel({ metadata, propose: async one => metadata.apply(one, this.#newId()) }, command),
+      propose: async command => metadata.apply(command, this.#newId()),
       report: ({ what }) => this.problems.push(what),
     })
     this.snapshots.start()
@@ -86,7 +96,7 @@ class Incarnation {
 const copiesIn = async (store: MemoryStore) => (await listMetadata(store, clusterId)).snapshots
 
 describe('metadata snapshots in the object store', () => {
-  it('are uploaded at startup and after changes, and the newest three are kept', async () => {
+  it('are uploaded at startup and when high watermarks have changed, and the newest three are kept', async () => {
     const { store, cluster } = new StoredCluster()
     const lifetime = new Incarnation(store, cluster.metadata)
     assert.equal(lifetime.snapshots.isOpen, false)
@@ -100,11 +110,12 @@ describe('metadata snapshots in the object store', () => {
     await lifetime.run(600_000)
     assert.deepEqual(requests, [], 'ten idle minutes ask for nothing')
     lifetime.highWatermark = 5
-    await lifetime.run(60_000)
-    assert.deepEqual(requests, ['put', 'get', 'list'])
+    await lifetime.run(310_000)
+    assert.deepEqual(requests.slice(0, 3), ['put', 'get', 'list'])
     for (let i = 0; i < 4; i++) {
       cluster.createTopic(100 + i, 1, { replicas: 1, minInsync: 1 })
-      await lifetime.run(10_000)
+      lifetime.highWatermark++
+      await lifetime.run(910_000)
     }
     const { applied } = cluster.metadata
     assert.deepEqual(
@@ -121,18 +132,13 @@ describe('metadata snapshots in the object store', () => {
         if (how === 'as a whole') throw new TidelogError('STORE_DENIED', 'AccessDenied')
         return keys
       }
-      const lifetime = new Incarnation(store, cluster.metadata)
-      await lifetime.run(200)
-      cluster.createTopic(100, 1, { replicas: 1, minInsync: 1 })
-      const { applied } = cluster.metadata
-      assert.equal(lifetime.snapshots.everySnapshotHas(applied), false)
+      for (let i = 1; i < 4; i++) await new Incarnation(store, cluster.metadata, i).run(200)
+      const lifetime = new Incarnation(store, cluster.metadata, 4)
       await lifetime.run(200_000)
-      assert.equal((await copiesIn(store)).length, 4)
-      assert.equal(lifetime.snapshots.everySnapshotHas(applied), false)
+      assert.deepEqual([(await copiesIn(store)).length, lifetime.snapshots.isOpen], [4, true])
       store.remove = remove
-      await lifetime.run(20_000)
+      await new Incarnation(store, cluster.metadata, 5).run(200)
       assert.equal((await copiesIn(store)).length, 3)
-      assert.equal(lifetime.snapshots.everySnapshotHas(applied), true)
     })
   }
 
@@ -156,12 +162,13 @@ describe('metadata snapshots in the object store', () => {
   it('must be read back successfully before a segment that they list may be deleted locally', async () => {
     const stored = new StoredCluster()
     const lifetime = new Incarnation(stored.store, stored.cluster.metadata)
-    await lifetime.run(200)
     const segment = stored.roll()
+    await stored.copy(0, 0)
     stored.note(segment, (await stored.upload(segment, 0, 10)).range)
-    assert.equal(lifetime.snapshots.saysUploaded(stored.partition, segment), false)
+    let hasPut = false
     stored.store.before = request => {
-      if (request === 'get') throw new TidelogError('STORE_BUSY', 'later')
+      hasPut ||= request === 'put'
+      if (request === 'get' && hasPut) throw new TidelogError('STORE_BUSY', 'later')
     }
     await lifetime.run(10_000)
     assert.equal(lifetime.snapshots.saysUploaded(stored.partition, segment), false)
@@ -171,18 +178,16 @@ describe('metadata snapshots in the object store', () => {
     assert.equal(lifetime.snapshots.saysUploaded(stored.partition, segment), true)
   })
 
-  it('are uploaded again until none of the kept ones references an object that is to be deleted', async () => {
+  it('are followed by a log, which must have a command before the objects that it frees are deleted', async () => {
     const { store, cluster } = new StoredCluster()
     const lifetime = new Incarnation(store, cluster.metadata)
     await lifetime.run(200)
     const { applied } = cluster.metadata
     cluster.createTopic(100, 1, { replicas: 1, minInsync: 1 })
-    assert.equal(lifetime.snapshots.everySnapshotHas(applied), true)
-    assert.equal(lifetime.snapshots.everySnapshotHas(applied + 1), false)
+    assert.equal(lifetime.snapshots.hasCommands(applied), true)
+    assert.equal(lifetime.snapshots.hasCommands(applied + 1), false)
     await lifetime.run(20_000)
-    assert.equal(lifetime.snapshots.everySnapshotHas(applied + 1), false)
-    await lifetime.run(20_000)
-    assert.equal(lifetime.snapshots.everySnapshotHas(applied + 1), true)
+    assert.equal(lifetime.snapshots.hasCommands(applied + 1), true)
     assert.equal(await lifetime.snapshots.checkAgain(), true)
   })
 
@@ -286,7 +291,10 @@ describe('metadata snapshots in the object store', () => {
     stored.cluster.createTopic(100, 1, { replicas: 1, minInsync: 1 })
     await second.run(20_000)
     assert.match(second.snapshots.problem ?? '', /another bucket or prefix, or was emptied/)
-    assert.equal(stored.store.objects.size, 0, 'and so does the next start')
+    const third = new Incarnation(stored.store, stored.cluster.metadata, 2)
+    await third.run(200)
+    assert.match(third.snapshots.problem ?? '', /another bucket or prefix, or was emptied/)
+    assert.deepEqual(await copiesIn(stored.store), [])
   })
 
   it('are uploaded only by the controller, and other nodes use the store only after the first one', async () => {

@@ -2,25 +2,24 @@
  * Metadata snapshots in the object store, from which a cluster is restored when its disks are lost. The Raft leader
  * uploads them:
  *
- *     list m/ ──► put ──► read back ──► list m/ ──► remove all but the newest three … (again when something has changed)
+ *     list m/ ──► put ──► read back ──► list m/ ──► remove all but the newest three … (again when the log is long)
  *
  * Every listing, from the first after a start, also shows whether this cluster instance still owns the store
  * (`ownership-check.ts`). If it does not, all work in the store stops: `isOpen` becomes false, and uploads, local
  * retention and deletions check it first.
  *
- * From feature level 11 on, changes go to the store as a log (`metadata-log.ts`), and snapshots are rare.
+ * Changes go to the store as a log (`metadata-log.ts`), so snapshots are rare.
  *
  * A graceful shutdown uploads a last snapshot, so that the latest changes are not lost with the disk.
  */
 
 import { nextBackoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
-import type { SegmentId, TopicId } from '../../base/ids.ts'
+import type { SegmentId } from '../../base/ids.ts'
 import { crc32cOfRope } from '../../base/rope.ts'
 import { isUploaded, type PartitionId } from '../../chain/segment.ts'
 import { disksLostInRecoveries } from '../../cluster/departures.ts'
-import { decodeTopicsInSteps, encodeMetadataInSteps, toFile } from '../../cluster/snapshot.ts'
-import type { Topic as TopicRecord } from '../../cluster/state/topics.ts'
+import { encodeMetadataInSteps, toFile } from '../../cluster/snapshot.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import { isDenied, isStoreError } from '../../io/object-store.ts'
 import { runSteps } from '../../io/steps.ts'
@@ -37,7 +36,7 @@ import {
 import type { Topic } from '../api/storage.ts'
 import type { MetadataSnapshotsView, TieringDeps } from './deps.ts'
 import { MetadataLogUploader } from './metadata-log.ts'
-import { hasCaughtUp, OwnershipCheck, type OwnershipCheckDeps, readSnapshot } from './ownership-check.ts'
+import { hasCaughtUp, OwnershipCheck, type OwnershipCheckDeps } from './ownership-check.ts'
 import { StoreGrowthWarnings } from './store-warnings.ts'
 
 export interface MetadataSnapshotsDeps
@@ -47,20 +46,13 @@ export interface MetadataSnapshotsDeps
 }
 
 interface StoredSnapshot {
-  readonly applied: number
-  readonly topics: ReadonlyMap<TopicId, TopicRecord>
   readonly readable: number
   readonly scrubbed: ScrubPosition | null
 }
 
 const keptSnapshots = 3
-/** Interval between snapshots when only high watermarks have changed. */
-const watermarksMs = 60_000
-/**
- * Replaces `watermarksMs` when the metadata log is in use. The high watermarks in a snapshot serve only the report that
- * a restore prints.
- */
-const watermarksBesideLogMs = 900_000
+/** Interval between snapshots when only high watermarks have changed. They serve only the report of a restore. */
+const watermarksMs = 900_000
 /** Minimum pause between two uploads that a caller is waiting for. */
 const wantedMs = 250
 /** Replaces `wantedMs` after a failed upload. */
@@ -103,17 +95,7 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
   /** The newest snapshot that was read back from the store. */
   #stored: StoredSnapshot | null = null
   #storedMs = 0
-  /**
-   * The lowest count of applied commands among the snapshots in the store; -1 while one of them is of an earlier era.
-   */
-  #oldest = -1
-  #wanted = -1
-  /** True if the latest attempt to delete old snapshots left some in the store. */
-  #hasSurplus = false
   #listedApplied = -1
-  /** Followers only: `saysUploaded` was called since the last snapshot was read. */
-  #isAsked = false
-  #readKey = ''
 
   constructor(deps: MetadataSnapshotsDeps) {
     this.#deps = deps
@@ -140,11 +122,10 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
 
   /**
    * Whether the metadata in the store records the segment as fully uploaded, in the same objects as the current
-   * metadata. On a follower, a call triggers a read of the newest snapshot, so only a later call sees the result.
+   * metadata. A call asks for that metadata to be uploaded, so perhaps only a later call sees the result.
    */
   saysUploaded({ topicId, index }: PartitionId, id: SegmentId): boolean {
-    this.#isAsked = !this.#log.isUsed
-    const topics = this.#log.isUsed ? this.#log.storedTopics() : this.#stored?.topics
+    const topics = this.#log.storedTopics()
     const partition = this.#isOpen ? topics?.get(topicId)?.partitions[index] : undefined
     const segment = partition?.chain.find(one => one.id === id)
     if (segment === undefined || !isUploaded(segment)) return false
@@ -153,17 +134,9 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     return archive.every(({ object }, i) => object === segment.archive[i]?.object)
   }
 
-  /**
-   * Whether every snapshot in the store includes at least `applied` commands. Until that holds, a call causes more
-   * snapshots to be uploaded, even if nothing changes. With the metadata log, it is enough that the log in the store
-   * has those commands.
-   */
-  everySnapshotHas(applied: number): boolean {
-    if (!this.#isOpen) return false
-    if (this.#log.isUsed) return this.#deps.node().stored.has(applied)
-    if (this.#oldest >= applied) return true
-    this.#wanted = Math.max(this.#wanted, applied)
-    return false
+  /** Whether the store has at least `applied` commands. */
+  hasCommands(applied: number): boolean {
+    return this.#isOpen && this.#deps.node().stored.has(applied)
   }
 
   /**
@@ -283,7 +256,7 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     const { applied, storeUrl } = this.#deps.node().metadata
     // No Raft leader has had an object store yet, as during the rolling restart that adds a store to a running cluster.
     if (storeUrl === '') return
-    if (this.#isOpen && applied === this.#listedApplied && !this.#isAsked) return
+    if (this.#isOpen && applied === this.#listedApplied) return
     const found = await this.#check.list()
     const ownership =
       !this.#isOpen && (await this.#check.isBackupWithTables(found)) ? olderDirectory : this.#judge(found)
@@ -293,15 +266,7 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     this.#isOpen = ownership.kind === 'sound' && why === null && !this.#isOver
     this.#problem = this.#suspicion === null ? null : why
     this.#suspicion = why
-    if (!this.#isOpen) return
-    this.#listedApplied = applied
-    const newest = found.snapshots.at(-1)
-    if (!this.#isAsked || newest === undefined || newest.key === this.#readKey) return
-    const { saved } = await readSnapshot(this.#deps, newest)
-    const topics = await runSteps(this.#deps.clock, decodeTopicsInSteps(saved.state))
-    this.#stored = { applied: newest.applied, topics, readable: 0, scrubbed: null }
-    this.#readKey = newest.key
-    this.#isAsked = false
+    if (this.#isOpen) this.#listedApplied = applied
   }
 
   async #lead(): Promise<void> {
@@ -310,14 +275,9 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
       this.#problem = null
       this.#log.close()
       if (!(await this.#check.mayBegin())) return
-    } else if (this.#log.isUsed) {
+    } else {
       if (this.#log.isOpen) await this.#log.put(() => this.#isCurrent())
       if (this.#isOver || this.#stored === null || !(this.#log.needsSnapshot || this.#isDue())) return
-    } else if (!this.#isDue()) {
-      if (this.#oldest >= this.#wanted) return
-      // A new snapshot displaces the oldest one only if deletions work. While they fail, retry the deletion instead of
-      // adding more snapshots.
-      if (this.#hasSurplus) return this.#pruneAgain()
     }
     const { era } = this.#deps.node().metadata
     const onStored = this.#log.beginSnapshot()
@@ -339,7 +299,7 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     if (isCurrent) onStored(listed.size)
     await this.#prune(found.snapshots)
     // If another node of this cluster has claimed a newer era, clearing `#stored` makes the next round begin that era.
-    this.#stored = isCurrent || !this.#log.isUsed ? snapshot : null
+    this.#stored = isCurrent ? snapshot : null
     this.#storedMs = this.#deps.clock.monotonicMs()
     this.#isOpen = !this.#isOver
     if (isCurrent) await this.#log.prune(found.snapshots.slice(-keptSnapshots)[0] as SnapshotKey)
@@ -359,13 +319,11 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
   }
 
   #isDue(): boolean {
-    const { clock, node, topics } = this.#deps
+    const { clock, topics } = this.#deps
     const stored = this.#stored as StoredSnapshot
-    if (!this.#log.isUsed && stored.applied !== node().metadata.applied) return true
     const agoMs = this.#isEnding ? Number.POSITIVE_INFINITY : clock.monotonicMs() - this.#storedMs
     if (agoMs >= scrubbedMs && stored.scrubbed !== this.scrubbed) return true
-    const pauseMs = this.#log.isUsed ? watermarksBesideLogMs : watermarksMs
-    return agoMs >= pauseMs && stored.readable !== sumOf(watermarksOf(topics()))
+    return agoMs >= watermarksMs && stored.readable !== sumOf(watermarksOf(topics()))
   }
 
   async #put(): Promise<{ readonly key: string; readonly snapshot: StoredSnapshot }> {
@@ -377,7 +335,7 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     const hardState = { term: raft.term, votedFor: raft.votedFor }
     const readable = watermarksOf(topics())
     const { scrubbed } = this
-    const stored = { applied: metadata.applied, topics: new Map(metadata.topics), readable: sumOf(readable), scrubbed }
+    const stored = { readable: sumOf(readable), scrubbed }
     const { era, applied } = metadata
     const data = await runSteps(this.#deps.clock, encodeMetadataInSteps(metadata))
     const { body, crc32c } = encodeClusterSnapshot(
@@ -397,34 +355,15 @@ export class MetadataSnapshots implements MetadataSnapshotsView {
     return { key, snapshot: stored }
   }
 
-  /**
-   * Deletes all but the newest snapshots. Those that could not be deleted still count for `#oldest`, because a restore
-   * may fall back to them.
-   */
+  /** Deletes all but the newest snapshots. Any that remain are deleted after the next snapshot. */
   async #prune(snapshots: readonly SnapshotKey[]): Promise<void> {
-    const { store, node } = this.#deps
-    const surplus = snapshots.slice(0, -keptSnapshots)
-    const old = surplus.slice(0, removedMax).map(({ key }) => key)
-    const gone = new Set(old)
+    const old = snapshots.slice(0, -keptSnapshots).slice(0, removedMax)
     try {
-      for (const key of old.length === 0 ? [] : await store.remove(old)) gone.delete(key)
+      if (old.length > 0) await this.#deps.store.remove(old.map(({ key }) => key))
     } catch (error) {
       // Credentials without delete permission must not block uploads.
       if (!isDenied(error)) throw error
-      gone.clear()
     }
-    const left = snapshots.filter(({ key }) => !gone.has(key))
-    const { era } = node().metadata
-    this.#oldest = left.some(one => one.era !== era) ? -1 : Math.min(...left.map(one => one.applied))
-    this.#hasSurplus = left.length > keptSnapshots
-  }
-
-  async #pruneAgain(): Promise<void> {
-    const found = await this.#check.list()
-    this.#judge(found)
-    if (this.#isOver) return
-    if (found.snapshots.length > keptSnapshots) await this.#prune(found.snapshots)
-    else this.#hasSurplus = false
   }
 
   #judge(found: MetadataListing): StoreOwnership {

@@ -109,17 +109,17 @@ export class OwnershipCheck {
   }
 
   /**
-   * Confirms that this node is still the Raft leader. With the metadata log, a new leader writes to the store at once,
+   * Confirms that this node is still the Raft leader. A new leader writes to the store at once,
    * and a deposed leader must not conclude from those writes that its own data directory is stale.
    */
   async #confirmLead(): Promise<void> {
-    if (!this.#log.isUsed || (await this.#deps.node().catchUp())) return
+    if (await this.#deps.node().catchUp()) return
     throw new TidelogError('TIMED_OUT', 'no majority confirms this controller')
   }
 
   async #propose(command: Command): Promise<void> {
     const outcome = await this.#deps.propose(command)
-    // Another node may be leader by now, or some nodes run an older version.
+    // Another node may be leader by now.
     if (!outcome.ok) throw new TidelogError('REFUSED', outcome.message)
   }
 

@@ -3,7 +3,6 @@
  * oldest that are not fully uploaded.
  */
 
-import { diskless } from '../../base/feature-levels.ts'
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
   isDiskless,
@@ -57,15 +56,6 @@ function awaitingUpload(partition: Partition): readonly Segment[] {
 }
 
 /**
- * Compacted segments are uploaded only from feature level 11 on, because older versions do not expect them in the
- * store.
- */
-function uploadable({ featureLevel }: Metadata, partition: Partition): readonly Segment[] {
-  const segments = awaitingUpload(partition)
-  return featureLevel >= diskless ? segments : segments.filter(({ sealReason }) => sealReason !== 'compaction')
-}
-
-/**
  * The uploads that this node should start. `isReady` returns whether a segment is assigned to this node and can be
  * uploaded now.
  */
@@ -79,7 +69,7 @@ export function dueUploads(
   for (const { topic, index, partition } of uploadedPartitions(metadata, topics)) {
     const id = { topicId: topic.id, index }
     let count = 0
-    for (const segment of uploadable(metadata, partition)) {
+    for (const segment of awaitingUpload(partition)) {
       if (!isReady(id, segment.id)) continue
       if (!holdersOf(metadata, partition, segment).includes(self)) continue
       due.push({ topic: topic.name, partition: id, segment: segment.id })
@@ -93,7 +83,7 @@ export function dueUploads(
 export function dueSegments(metadata: Metadata, topics: readonly Topic[]): DueSegment[] {
   const due: DueSegment[] = []
   for (const { partition } of uploadedPartitions(metadata, topics)) {
-    for (const segment of uploadable(metadata, partition)) {
+    for (const segment of awaitingUpload(partition)) {
       const bytes = segment.archive.reduce((left, { length }) => left - length, segment.bytes)
       due.push({ id: segment.id, bytes, holders: holdersOf(metadata, partition, segment) })
     }

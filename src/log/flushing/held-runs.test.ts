@@ -179,16 +179,16 @@ describe('uncommitted large batches that bypass the journal', () => {
     await next.store.close()
   })
 
-  it('are copied to the journal at a graceful stop, where earlier releases expect them', async () => {
+  it('are found in the segment file after a graceful stop', async () => {
     const { replicas } = await begun()
     await replicas.store.close()
-    assert.ok(has(replicas, 'first ', '.journal') && has(replicas, 'third ', '.journal'))
+    assert.ok(!has(replicas, 'first ', '.journal'))
     const next = await Copies.open(replicas.disk.kill({}), { straight })
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1, 2, 3]])
     await next.store.close()
   })
 
-  it('are copied to the journal only once at a stop, even if their write is still running', async () => {
+  it('survive a stop during their write', async () => {
     const { disk, still, goOn } = stillable('topics')
     const { replicas, one } = await begun(disk)
     still()
@@ -197,8 +197,9 @@ describe('uncommitted large batches that bypass the journal', () => {
     const closing = replicas.store.close()
     goOn()
     await closing
-    const journal = disk.files.walk('journal').map(path => disk.files.peek(path).toString('latin1'))
-    for (const text of ['first ', 'fourth ']) assert.equal(journal.join('').split(text).length, 2, text)
+    const next = await Copies.open(disk.kill({}), { straight })
+    assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1, 2, 3, 4]])
+    await next.store.close()
   })
 
   it('are still readable after the bypass is turned off, and new batches go to the journal', async () => {
@@ -323,25 +324,6 @@ describe('uncommitted large batches that bypass the journal', () => {
     const next = await Copies.open(replicas.disk.losePower({}).disk, { straight, cacheBytes: 500 }, 2)
     assert.ok(next.copy(1).isFlushed, 'the start did it')
     assert.ok(has(next, 'first ', '.log') && !has(next, 'second ', '.log'))
-    await next.store.close()
-  })
-
-  it('stay in memory until a graceful stop has copied them to the journal, even if committed', async () => {
-    const { disk, still, goOn } = stillable()
-    const long = (text: string) => testBatch({ fill: 2500, text })
-    const { replicas, one } = await begun(disk, { cacheBytes: 8192 }, long)
-    still()
-    replicas.fence(one, 9)
-    await rest()
-    // The group that is under way has the fence only.
-    replicas.log.flush.giveHeld()
-    replicas.committed = 4
-    replicas.log.flush.giveHeld()
-    assert.ok(one.cachedFrom > 0, 'memory is short')
-    goOn()
-    await replicas.store.close()
-    const next = await Copies.open(replicas.disk.kill({}), { straight })
-    assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1, 2, 3]])
     await next.store.close()
   })
 })

@@ -56,7 +56,6 @@ export interface BypassingLog {
   readonly flush: {
     mayGoStraight(replica: SegmentReplica): boolean
     writeStraight(replica: SegmentReplica, batches: readonly BatchInMemory[]): Promise<void>
-    giveHeld(only: SegmentReplica): void
     request(): void
   }
 }
@@ -278,9 +277,6 @@ export class JournalBypass {
    */
   #leave({ log, replica, waiting, rest }: BypassQueue): void {
     this.#lines.delete(replica.id)
-    // At a graceful shutdown, uncommitted batches that only the segment file has must reach the journal before the
-    // batches that follow them.
-    if (this.#isClosed && replica.facts.isOnDisk && replica.held.end < replica.nextOffset) log.flush.giveHeld(replica)
     for (const batch of waiting) this.#ground.toJournal(batch)
     for (const entry of rest ?? []) this.#ground.toJournal(entry)
     log.flush.request()

@@ -11,11 +11,10 @@ import type { BackgroundWriteThrottle } from '../disk/background-throttle.ts'
 import type { DiskFullTracker } from '../disk/disk-full-tracker.ts'
 import type { LogIo } from '../disk/log-io.ts'
 import type { Journal } from '../journal/journal.ts'
-import type { JournalEntry } from '../journal/journal-entry.ts'
 import type { JournalFile } from '../journal/journal-files.ts'
 import { noteBatch, type ProducerTable } from '../producers/producers.ts'
 import { type AbortedRange, abortedBy } from '../producers/transactions.ts'
-import { type LogCache, lend } from '../segments/log-cache.ts'
+import type { LogCache } from '../segments/log-cache.ts'
 import type { BatchInMemory, SegmentReplica } from '../segments/segment-replica.ts'
 import { CheckpointJournalEntry } from './checkpoint-entry.ts'
 import type { JournalRun } from './forwarding.ts'
@@ -202,20 +201,6 @@ export class PartitionFlusher {
   }
 
   /**
-   * Before a graceful shutdown, copies to the journal the uncommitted batches that only the segment file has, because
-   * older releases expect them there. Skipped if later batches are already in the journal: an older release would then
-   * consider the copied ones lost, and fetch the replica from other nodes.
-   */
-  giveHeld(only: SegmentReplica | null = null): void {
-    for (const replica of only === null ? this.#log.unflushed() : [only]) {
-      if (replica.isDropped || replica.held.end === replica.progress.flushedEnd) continue
-      this.#noteRun(replica, this.#certainRun(replica))
-      const isLast = replica === only || replica.held.end === replica.nextOffset
-      for (const batch of isLast ? replica.batches.held() : []) this.#log.store.journal.append(againOf(batch))
-    }
-  }
-
-  /**
    * The first replica that has committed batches to flush or a seal file to write. Other replicas may have to wait
    * until their committed end is known.
    */
@@ -290,14 +275,6 @@ export class PartitionFlusher {
     }
     return { touched: [...touched.values()], aborted }
   }
-}
-
-/**
- * Creates a journal entry for a batch that is already durable in its segment file, so the entry acknowledges nothing.
- * The entry holds on to the batch's memory, which the cache may release meanwhile.
- */
-function againOf({ kind, segmentId, base, end, body, cached }: BatchInMemory): JournalEntry {
-  return { kind, segmentId, base, end, body, placed: nothing, written: nothing, durable: lend(cached.slabs) }
 }
 
 function nothing(): void {}

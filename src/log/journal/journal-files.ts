@@ -21,14 +21,7 @@ import { journalFolder } from '../disk/paths.ts'
 import { ReopenableFile } from '../disk/reopenable-file.ts'
 import { isFailedSync, syncFile, syncFolder } from '../disk/whole-file.ts'
 import type { CommitPaceSettings } from './group-commit-policy.ts'
-import {
-  encodeFileHeader,
-  journalVersion,
-  journalVersionAlone,
-  sectorBytes,
-  toSector,
-  unusedFileSeq,
-} from './journal-format.ts'
+import { encodeFileHeader, journalVersion, sectorBytes, toSector, unusedFileSeq } from './journal-format.ts'
 
 export interface JournalSettings {
   /** Size of a file. */
@@ -47,10 +40,7 @@ export interface JournalSettings {
   readonly markDelayMs: number
   /** The settings for delaying group commits to collect more batches. Absent if commits are never delayed. */
   readonly pace?: CommitPaceSettings | undefined
-  /**
-   * True on cluster nodes, which record their replicas in the journal. Files then have the format version that allows
-   * those entries.
-   */
+  /** True on cluster nodes, which record their replicas in the journal. */
   readonly recordsReplicas?: boolean
 }
 
@@ -175,9 +165,9 @@ export class JournalFiles {
     this.#pace = new BackgroundWriteThrottle(options.clock)
   }
 
-  /** The format version of newly started files. */
-  get version(): number {
-    return this.#settings.recordsReplicas === true ? journalVersion : journalVersionAlone
+  /** Whether the file's format version allows all entries that this node writes. */
+  allowsEntries({ version }: JournalFile): boolean {
+    return version === journalVersion || this.#settings.recordsReplicas !== true
   }
 
   get live(): readonly JournalFile[] {
@@ -449,14 +439,14 @@ export class JournalFiles {
     this.#wantedAtMs = nowMs
     const salt = this.#random.bytes(4).readUInt32BE(0)
     const unused = { pins: 0, goesWith: 0, usedBytes: 0 }
-    const file: JournalFile = { ...spare, version: this.version, seq: this.#nextSeq++, salt, ...unused }
+    const file: JournalFile = { ...spare, version: journalVersion, seq: this.#nextSeq++, salt, ...unused }
     this.#live.push(file)
     this.#onTaken()
     return file
   }
 
   #header(fileSeq: number, fileBytes: number, salt: number): Buffer {
-    return encodeFileHeader({ ...this.#identity, version: this.version, fileSeq, fileBytes, salt })
+    return encodeFileHeader({ ...this.#identity, version: journalVersion, fileSeq, fileBytes, salt })
   }
 
   /**

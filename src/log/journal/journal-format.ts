@@ -17,10 +17,10 @@ export const sectorBytes = 512
 export const fileHeaderBytes = 68
 export const groupHeaderBytes = 64
 export const entryHeaderBytes = 48
-/** The newest version that this program reads. */
+/** The version that this program writes. */
 export const journalVersion = 2
-/** The version that a standalone broker writes, as release 0.1.0 did. Such a file has no entries about replicas. */
-export const journalVersionAlone = 1
+/** Standalone brokers wrote this version up to release 0.9.0. Such a file has no entries about replicas. */
+export const oldestJournalVersion = 1
 /** The `fileSeq` in the header of a file that was created but never used. */
 export const unusedFileSeq = 0
 
@@ -113,7 +113,7 @@ export function decodeFileHeader(sector: Buffer): FileHeader | { readonly unknow
     return null
   if (sector.readUInt32BE(64) !== crc32c(sector.subarray(0, 64))) return null
   const version = sector.readUInt16BE(8)
-  if (version < journalVersionAlone || version > journalVersion) return { unknownVersion: version }
+  if (version < oldestJournalVersion || version > journalVersion) return { unknownVersion: version }
   return {
     version,
     clusterId: Buffer.from(sector.subarray(16, 32)),

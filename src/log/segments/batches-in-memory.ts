@@ -113,10 +113,6 @@ export class BatchesInMemory<Replica extends BatchReplica> {
     return this.#heldCount === 0 ? undefined : this.#batches[this.#firstLacking - 1]
   }
 
-  held(): readonly CachedBatch<Replica>[] {
-    return this.#batches.slice(this.#firstLacking - this.#heldCount, this.#firstLacking) as CachedBatch<Replica>[]
-  }
-
   get #firstLacking(): number {
     return this.#batchesFrom + this.#flushedCount + this.#heldCount
   }

@@ -63,8 +63,7 @@ const progress = {
 
 /**
  * `heldEnd` and `heldBytes` give the offset and file length up to which the segment file is synced beyond `flushedEnd`.
- * These "held" batches may still be truncated. Both fields are -1 if there are none. Older releases do not know the
- * fields, so a graceful shutdown leaves no held batches (`PartitionLog.giveHeld`).
+ * These "held" batches may still be truncated. Both fields are -1 if there are none.
  */
 const nothingHeld = { heldEnd: -1, heldBytes: -1 } as const
 

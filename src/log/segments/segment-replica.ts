@@ -142,11 +142,6 @@ export class SegmentReplica {
   #sealUse: 'whole' | 'reads' = 'whole'
   /** The body of `#seal`, once it has been read. */
   #sealBody: SealFile['body'] | null = null
-  /**
-   * The producers that were in a transaction at the base offset. They do not expire from `producers`: after a downgrade,
-   * a standalone broker of release 0.4.0 would take them from the previous seal file, and reopen those transactions.
-   */
-  readonly #openAtBase: ReadonlySet<number> | undefined
   /** True if the seal file's summary is known, because this process has read or written it. */
   #knowsSummary = false
   readonly batches: BatchesInMemory<SegmentReplica> = new BatchesInMemory()
@@ -170,8 +165,6 @@ export class SegmentReplica {
     this.createdAtMs = record.createdAtMs
     this.facts = record.facts
     this.producers = options.producers
-    const open = record.facts.isOnDisk ? [] : openAmong(options.producers?.values() ?? [])
-    if (open.length > 0) this.#openAtBase = new Set(open.map(({ producerId }) => producerId))
     this.#path = options.path
     this.#descriptors = options.descriptors
     this.noteAborted(options.aborted ?? [])
@@ -631,7 +624,7 @@ export class SegmentReplica {
 
   /** Removes expired producers from memory, and so from later checkpoints. A seal file is read again when needed. */
   expireProducers(beforeMs: number): void {
-    if (this.producers !== null) expireProducers(this.producers, beforeMs, this.#openAtBase)
+    if (this.producers !== null) expireProducers(this.producers, beforeMs)
     const producersAtBase = unexpired(this.facts.producersAtBase, beforeMs)
     if (producersAtBase !== this.facts.producersAtBase) this.facts = { ...this.facts, producersAtBase }
     const lists = [this.#sealBody?.producers, this.#sealBody?.producersAtBase]

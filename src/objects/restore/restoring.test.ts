@@ -142,7 +142,7 @@ describe('a restore from the object store', () => {
     const incarnation = attempted + 1
     assert.ok(incarnation > 1_000_000)
     const registered = metadata.apply(
-      { do: 'registerNode', nodeId, diskId, confirmed, attempted, incarnation, featureLevel: 5 },
+      { do: 'registerNode', nodeId, diskId, confirmed, attempted, incarnation, featureLevel: newestFeatureLevel },
       'a1'.repeat(16) as TopicId,
     )
     assert.deepEqual(registered, { ok: true, value: 0 })

@@ -4,7 +4,7 @@
  */
 
 import type { BrokerEvent, ClusterEvent, MemberRemovalReason, TransactionNews } from '../../engine/api/events.ts'
-import { listOf } from '../../engine/recovery/restored-node.ts'
+import { listOf } from '../../engine/recovery/missing-records.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Logger } from './log.ts'
 

@@ -92,18 +92,3 @@ test('every node reports the history of throughput and lag for the whole cluster
   )
   assert.notEqual(current, null)
 })
-
-test('a node of release 0.2.0 is not asked for its metrics history, and is reported as missing', async t => {
-  await using world = await timedCluster(2)
-  const { cluster } = world
-  for (const id of cluster.running) record(world, id)
-  await intoNextSlot(world)
-  t.mock.method(cluster.node(1).engine.node.metadata.nodes, 'get', function (this: Map<number, object>, id: number) {
-    const node = Map.prototype.get.call(this, id)
-    return id === 2 ? { ...node, featureLevel: 9 } : node
-  })
-  const asked = t.mock.method(cluster.node(2).broker, 'handlePeer')
-  const { missing, current } = await historyAt(world, 1)
-  assert.deepEqual([missing.map(({ nodeId }) => nodeId), current, asked.mock.callCount()], [[2], null, 0])
-  t.mock.restoreAll()
-})

@@ -1,6 +1,5 @@
 /** Lets any node collect the traffic rates, lag history and node events of all nodes. Callers apply the ACLs. */
 
-import { queues } from '../../base/feature-levels.ts'
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import type { Handler } from '../../broker/request/handler.ts'
 import { internalHandler } from '../../broker/request/handler.ts'
@@ -102,14 +101,11 @@ export class ClusterMetricsCollector {
     return this.#running?.recorder.storeUse() ?? null
   }
 
-  /**
-   * Returns the other nodes that are up, connected, and new enough to serve activity requests (after release 0.2.0).
-   */
+  /** Returns the other nodes that are up and connected. */
   peers(): NodeId[] {
     const node = this.#running?.engine.node
     if (node === undefined) return []
-    const isNew = (nodeId: NodeId) => (node.metadata.nodes.get(nodeId)?.featureLevel ?? 0) >= queues
-    return node.connectedPeers.map(({ nodeId }) => nodeId).filter(nodeId => node.isLive(nodeId) && isNew(nodeId))
+    return node.connectedPeers.map(({ nodeId }) => nodeId).filter(nodeId => node.isLive(nodeId))
   }
 
   /**

@@ -1,7 +1,4 @@
-/**
- * The internal requests by which a node collects the other nodes' traffic rates, lag history and node events. Nodes of
- * release 0.2.0 support none of them.
- */
+/** The internal requests by which a node collects the other nodes' traffic rates, lag history and node events. */
 
 import { nodeApi } from '../../engine/api/peer-api.ts'
 import {
@@ -74,10 +71,7 @@ export const nodeEventsApi = nodeApi(
   { errorCode: int16, events: array(struct({ kind: string, nodeId: int32, epoch: int64, atMs: float64 })) },
 )
 
-/**
- * Returns the node's counts of object store requests in the last `measuredMs`. A node of release 0.3.0 counts from
- * its start instead.
- */
+/** Returns the node's counts of object store requests in the last `measuredMs`. */
 export const storeUseApi = nodeApi(
   20_125,
   'StoreUse',

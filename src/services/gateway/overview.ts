@@ -20,7 +20,6 @@ import type { FirstOffsets } from '../../coordinator/groups/classic/queries.ts'
 import type { GroupState, GroupType, ListedGroup } from '../../coordinator/groups/model/requests.ts'
 import type { StateUsage } from '../../coordinator/state/state-memory.ts'
 import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
-import { newGroups } from '../../engine/api/features.ts'
 import { failureOf } from '../../engine/api/peer-api.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
@@ -147,13 +146,9 @@ export class BrokerOverview {
     return { isComplete, groups: this.#seen([...all.values()]) }
   }
 
-  /**
-   * Returns the problems that the responding nodes report for their queues. Returns none while the cluster's feature
-   * level predates queues, because other nodes may not support the request.
-   */
+  /** Returns the problems that the responding nodes report for their queues. */
   async queueNotes(): Promise<readonly ClusterNote[]> {
     const { forwarder, storage, nodeQueues } = this.#deps
-    if (!storage.features.has(newGroups)) return []
     const byNode = new Map([
       [storage.nodeId, nodeQueues.loaded.health()],
       ...(await forwarder.askOthers(queueHealthApi, {}, waitMs)),

@@ -150,7 +150,6 @@ function compare(wanted: readonly SourceOffset[], ownOf: (one: SourceOffset, i: 
   for (const [i, one] of wanted.entries()) {
     const { offset, isCopied, isOutdated = false } = ownOf(one, i)
     if (one.offset < offset) {
-      // A copier of release 0.4.0 confirms no rewind, and reads only `isAhead`.
       if (isCopied && one.replaces === offset) changed.push(one)
       else isAhead = true
       if (isCopied) higher.push({ ...one, offset })

@@ -6,7 +6,6 @@
  * a copier learns is never lost, and no copied batch is still on its way when a promotion fixes the end.
  */
 
-import { hugeTimestamps } from '../../base/feature-levels.ts'
 import type { Offset } from '../../base/ids.ts'
 import { peekRope } from '../../base/rope.ts'
 import type { LinkState } from '../../config/topic-link.ts'
@@ -17,7 +16,6 @@ import { type Clock, sleep } from '../../io/clock.ts'
 import { endOf } from '../../log/segments/scan.ts'
 import {
   batchHeaderBytes,
-  hasHugeTimestamp,
   readBatchHeader,
   readBatchHeaderOfRope,
   type StoredBatch,
@@ -36,7 +34,6 @@ const fillersReadMax = 1024
 const pollMs = 10
 const problemCharsMax = 500
 
-const hugeTimes = { level: hugeTimestamps, name: 'Copies of timestamps beyond 2^53' }
 const notLeader = failure('NOT_LEADER_OR_FOLLOWER', 'this node does not lead the partition')
 const timedOut = failure('REQUEST_TIMED_OUT', 'the partition did not commit its batches in time')
 const notLinked = failure('POLICY_VIOLATION', 'the topic is not linked, or has been promoted')
@@ -45,14 +42,14 @@ const undecided = (count: number, end: number) =>
 
 export class LinkedPartition {
   readonly #store: PartitionStore
-  readonly #storage: Pick<Storage, 'topicById' | 'features'>
+  readonly #storage: Pick<Storage, 'topicById'>
   readonly #clock: Clock
   #isBusy = false
   /** True once the log is known to have had a batch of the source. */
   #hasRecords = false
   #news = { leaderEpoch: -1, copiedMs: 0, sourceEnd: -1, problem: null as string | null }
 
-  constructor(store: PartitionStore, storage: Pick<Storage, 'topicById' | 'features'>, clock: Clock) {
+  constructor(store: PartitionStore, storage: Pick<Storage, 'topicById'>, clock: Clock) {
     this.#store = store
     this.#storage = storage
     this.#clock = clock
@@ -125,10 +122,6 @@ export class LinkedPartition {
     const news = this.news()
     news.sourceEnd = sourceEnd
     const found = batchesOf(request, end)
-    if (found.batches.some(({ header }) => hasHugeTimestamp(header))) {
-      const outdated = await this.#storage.features.requireLevel(hugeTimes)
-      if (outdated !== null) return failure(outdated.error, outdated.message)
-    }
     // Deleted offsets may have had the outcome of an open transaction. Its producer's next marker must not decide it.
     const resumed = (request.records && readBatchHeaderOfRope(request.records))?.baseOffset ?? sourceStart
     const deleted = found.batches.length === 0 ? 0 : Math.min(sourceStart, resumed) - end

@@ -14,10 +14,8 @@ import { audit, auditTopicCreation } from '../../broker/request/audit.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { handler } from '../../broker/request/handler.ts'
 import { waitMsWithin } from '../../broker/request/timeouts.ts'
-import { isNewInKafka44 } from '../../cluster/commands.ts'
 import { checkTopicConfigs, conflictIn, topicDefinition, topicSettings } from '../../config/configs.ts'
 import { completionIn, isLocalConfig, withCompletion, withLink, withSourceConfigs } from '../../config/topic-link.ts'
-import { newVersions } from '../../engine/api/features.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
@@ -67,7 +65,7 @@ async function link(
   const rules = [accessRules.createPartitions, accessRules.alterConfigs]
   if (!rules.every(rule => deps.access.check(principal, rule, asked.name)))
     return failure('TOPIC_AUTHORIZATION_FAILED', 'a link needs ACLs that allow ALTER and ALTER_CONFIGS on the topic')
-  const { configs, skipped } = acceptedConfigs(asked, deps.storage.features.isSupported(newVersions))
+  const { configs, skipped } = acceptedConfigs(asked)
   const topic = deps.storage.topicByName(asked.name)
   if (topic === undefined && !request.creates) return failure('UNKNOWN_TOPIC_OR_PARTITION', noCopy)
   const result = await (topic === undefined
@@ -82,10 +80,7 @@ async function link(
 }
 
 /** `skipped` names every config that is left out, except those that this cluster decides for itself. */
-function acceptedConfigs(
-  asked: Asked,
-  isUpgraded: boolean,
-): { readonly configs: Configs; readonly skipped: readonly string[] } {
+function acceptedConfigs(asked: Asked): { readonly configs: Configs; readonly skipped: readonly string[] } {
   const configs = new Map<string, string>()
   const skipped: string[] = []
   for (const { name, value } of asked.configs) {
@@ -94,8 +89,7 @@ function acceptedConfigs(
       if (unused !== undefined) skipped.push(`${name} has no effect here: ${unused}.`)
       continue
     }
-    const tooNew = isNewInKafka44(name) && !isUpgraded ? `${name} is copied once all nodes are upgraded.` : null
-    const error = checkTopicConfigs([[name, value]]).error ?? tooNew
+    const { error } = checkTopicConfigs([[name, value]])
     if (error === null) configs.set(name, value.trim())
     else skipped.push(error)
   }

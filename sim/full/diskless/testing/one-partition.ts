@@ -1,6 +1,5 @@
 /** For tests of what replaces segments in the object store: whole nodes, driven step by step. */
 import assert from 'node:assert/strict'
-import { newestFeatureLevel } from '../../../../src/base/feature-levels.ts'
 import type { NodeId, Offset } from '../../../../src/base/ids.ts'
 import { flattenRope, ropeOf } from '../../../../src/base/rope.ts'
 import { readInOrder, wantedFrom } from '../../../../src/broker/records/fetch-read.ts'
@@ -96,11 +95,6 @@ export class Cluster implements Disposable {
     assert.ok(topic !== undefined && this.#engine !== undefined)
     const configs = new Map([...topic.configs, ...Object.entries(changes)])
     assert.equal(await this.finish(this.#engine.configureTopic(topic.id, topic.version, configs)), 'NONE')
-  }
-
-  /** Raises the feature level, so that merges do not wait for half a day. */
-  async allowMerges(): Promise<void> {
-    await this.finish(Promise.resolve(this.#engine?.node.propose({ do: 'setFeatureLevel', level: newestFeatureLevel })))
   }
 
   async moveLeader(): Promise<void> {

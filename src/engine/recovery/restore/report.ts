@@ -1,7 +1,7 @@
 /** Collects what a restore has changed in some partitions, so that the log has one line for each kind of change. */
 import type { Partition } from '../../../chain/segment.ts'
 import type { Outcome } from '../../../cluster/outcome.ts'
-import { listOf } from '../restored-node.ts'
+import { listOf } from '../missing-records.ts'
 import type { Change, Range } from './plan.ts'
 
 const headings = {

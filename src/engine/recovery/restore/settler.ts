@@ -8,12 +8,11 @@
  * Every restored node does this for the partitions that concern it, and their commands are conditional. A partition gets
  * no leader before the replicas of its open segment have released it.
  */
-import { restoredChains } from '../../../base/feature-levels.ts'
 import type { NodeId, TopicId } from '../../../base/ids.ts'
 import type { Partition, PartitionKey } from '../../../chain/segment.ts'
 import { isReplica, isSurelyCompacted, type PartitionId, partitionKey } from '../../../chain/segment.ts'
 import { isLost } from '../../../cluster/chain-changes.ts'
-import { auditTopicName, type Command, internalTopicNames } from '../../../cluster/commands.ts'
+import { auditTopicName, internalTopicNames } from '../../../cluster/commands.ts'
 import { hasStorageRole } from '../../../cluster/eligibility.ts'
 import type { NodeIdentity } from '../../../cluster/identity.ts'
 import type { Metadata } from '../../../cluster/metadata.ts'
@@ -25,12 +24,11 @@ import type { LogStore } from '../../../log/log-store.ts'
 import type { LocalReplicas } from '../../../node/local-replicas.ts'
 import type { Node } from '../../../node/node.ts'
 import { type NodeProblem, nodesText } from '../../api/cluster-findings.ts'
-import { proposeAtLevel, raiseLevelPastDownNodes } from '../../api/propose-at-level.ts'
 import { type InventoryRequest, type InventoryResponse, inventoryApi } from '../../api/recovery-requests.ts'
 import type { RestoreService } from '../../api/services.ts'
 import type { RemoteReplicas } from '../../api/storage.ts'
 import { metadataAtStart } from '../metadata-at-start.ts'
-import { RestoredReplicaReconciler } from '../restored-node.ts'
+import { MissingRecordsLogger } from '../missing-records.ts'
 import type { Inventory } from './backups.ts'
 import { inventoryOf, loadOwnMetadata, removeOwnMetadata, saveOwnMetadata } from './inventory.ts'
 import { type Change, type PlanInput, planRestore } from './plan.ts'
@@ -56,8 +54,6 @@ const responseMsMax = 10_000
 const pauseMs = { min: 50, max: 1000 }
 /** No plan is carried out without a node that counts as up, until the node has been silent for this long. */
 const silentMsMax = 10_000
-/** A node's metadata can show an earlier release for a moment after that node has started with this one. */
-const outdatedMsMax = 3000
 const namedMax = 3
 
 export class RestoreSettler implements RestoreService {
@@ -65,7 +61,7 @@ export class RestoreSettler implements RestoreService {
   readonly #lifetime: ServiceLifetime
   /** The metadata in this node's backup. Null if there is nothing to settle. */
   #own: Metadata | null = null
-  #reconciler: RestoredReplicaReconciler | null = null
+  #missing: MissingRecordsLogger | null = null
   /** Null before `start`, when all partitions count as unsettled. */
   #unsettled: Map<PartitionKey, PartitionId> | null = null
   /** Partitions that need no change, and whose unlisted replicas this node no longer offers. */
@@ -74,7 +70,6 @@ export class RestoreSettler implements RestoreService {
   readonly #waiting = new Set<PartitionKey>()
   /** Since when each node has sent no inventory. */
   readonly #absentSinceMs = new Map<NodeId, number>()
-  #outdatedSinceMs: number | null = null
 
   constructor(deps: RestoreSettlerDeps) {
     this.#deps = deps
@@ -109,17 +104,14 @@ export class RestoreSettler implements RestoreService {
   start(): void {
     const own = this.#own
     if (own === null) return
-    const { node, replicas } = this.#deps
-    const propose = (command: Command) => proposeAtLevel(node(), command)
-    const deps = { ...this.#deps, propose, replicas: () => replicas.restored(true) }
-    this.#reconciler = new RestoredReplicaReconciler(deps, own)
-    this.#reconciler.logMissing()
+    this.#missing = new MissingRecordsLogger(this.#deps, own, this.#deps.replicas.restored(true))
+    this.#missing.check()
     this.#run(own).catch(error => this.#lifetime.isOver || this.#deps.fail(error))
   }
 
   close(): void {
     this.#lifetime.end()
-    this.#reconciler?.close()
+    this.#missing?.close()
   }
 
   async inventory({ partitions: ids }: InventoryRequest): Promise<InventoryResponse> {
@@ -155,7 +147,6 @@ export class RestoreSettler implements RestoreService {
     this.#unsettled = unsettled
     node.partitions.release(all, [])
     for (let waitMs = pauseMs.min; unsettled.size > 0; waitMs = Math.min(2 * waitMs, pauseMs.max)) {
-      if (this.#hasOutdatedNode()) return this.#settleAsBefore(unsettled)
       const report = new RestoreReport()
       for (const ids of inRequests(node.metadata, [...unsettled.values()]))
         await this.#settle(ids, report).catch(unlessTransient)
@@ -199,12 +190,12 @@ export class RestoreSettler implements RestoreService {
     const { clock, others } = this.#deps
     const { metadata, peer, connectedPeers } = this.#deps.node()
     const members = [...metadata.nodes].filter(([, node]) => node.diskId !== noDisk)
-    const asking = members.map(async ([nodeId, { diskId, featureLevel }]) => {
-      const isAble = featureLevel >= restoredChains && connectedPeers.some(one => one.nodeId === nodeId)
+    const asking = members.map(async ([nodeId, { diskId }]) => {
+      const isConnected = connectedPeers.some(one => one.nodeId === nodeId)
       const response =
         nodeId === peer.nodeId
           ? await this.inventory({ partitions })
-          : isAble && (await others()?.ask?.(nodeId, inventoryApi, { partitions }, responseMsMax))
+          : isConnected && (await others()?.ask?.(nodeId, inventoryApi, { partitions }, responseMsMax))
       return response && response.node.diskId === diskId && response.partitions.length > 0 ? [response] : []
     })
     const responses = (await this.#lifetime.within(() => Promise.all(asking))).flat()
@@ -236,7 +227,6 @@ export class RestoreSettler implements RestoreService {
     const isComing = ([nodeId, sinceMs]: [NodeId, number]) =>
       node.metadata.nodes.get(nodeId)?.isUp === true && nowMs - sinceMs < silentMsMax
     if ([...this.#absentSinceMs].some(isComing)) return
-    if (node.metadata.featureLevel < restoredChains && (await raiseLevelPastDownNodes(node, restoredChains))) return
     const about = { topicId: id.topicId, partition: id.index }
     const outcome = await node.propose({ do: 'restoreChain', ...about, ...change.command })
     report.add(this.#nameOf(id), before, change, outcome)
@@ -278,28 +268,6 @@ export class RestoreSettler implements RestoreService {
     })
     this.#unsettled?.delete(partitionKey(id))
     node.partitions.release([id], unused)
-  }
-
-  #hasOutdatedNode(): boolean {
-    const [{ metadata, connectedPeers }, nowMs] = [this.#deps.node(), this.#deps.clock.monotonicMs()]
-    const isOutdated = connectedPeers.some(({ nodeId, incarnation }) => {
-      const known = metadata.nodes.get(nodeId)
-      return known?.incarnation === incarnation && known.featureLevel < restoredChains
-    })
-    this.#outdatedSinceMs =
-      isOutdated && metadata.featureLevel < restoredChains ? (this.#outdatedSinceMs ?? nowMs) : null
-    return nowMs - (this.#outdatedSinceMs ?? nowMs) >= outdatedMsMax
-  }
-
-  /** No restore waits for an upgrade. Beside an earlier release, this node does what that release does. */
-  async #settleAsBefore(unsettled: Map<PartitionKey, PartitionId>): Promise<void> {
-    this.#deps.warn(
-      'a node runs release 0.8.0 or earlier, so this restore cannot fall back to older segments. If records are missing, restore all nodes again with one release',
-    )
-    const ids = [...unsettled.values()]
-    unsettled.clear()
-    this.#deps.node().partitions.release(ids, [])
-    if (await this.#reconciler?.reconcile()) await this.#finish()
   }
 
   async #finish(): Promise<void> {
