@@ -6,7 +6,6 @@ import { apis } from '../../src/wire/api-keys.ts'
 import { buildBatch } from '../../src/wire/build-batch.ts'
 import { KafkaClient } from '../../test/support/kafka-client.ts'
 import type { Tidelog } from '../../test/support/tidelog.ts'
-import { unshared } from '../queue/contenders.ts'
 
 export interface Place {
   readonly tidelog: Tidelog
@@ -39,7 +38,7 @@ export const kinds: Readonly<Record<string, Kind>> = {
   work: { title: "a worker's job", open: place => openWorker(place, {}) },
   workUnshared: {
     title: "a worker's job, with a sync for each",
-    open: place => openWorker(place, unshared(place.dir)),
+    open: place => openWorker(place, { sharedSyncs: false }),
   },
   add: { title: 'an add', open: openAdds },
   produce: { title: 'a Produce', open: openProducer },
