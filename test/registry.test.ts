@@ -29,7 +29,7 @@ describe('the schema registry', () => {
   it('gives equal schemas one id, and writes no metadata when a known schema is registered again', async () => {
     await using r = await started({ console: 'off' })
     const { metadata } = r.broker.engine.node
-    assert.deepEqual([await r.ok('GET /subjects'), metadata.featureLevel < 13], [[], true])
+    assert.deepEqual(await r.ok('GET /subjects'), [])
     assert.equal(await r.add('shop/orders %', avroOf('a')), 1)
     const { applied } = metadata
     const saved = {

@@ -66,7 +66,7 @@ test('a table has the names of its columns corrected with its next rows, and nev
   const corrected: boolean[] = []
   world.format = {
     ...textFormat,
-    encoder(columns, _isUpgraded, options) {
+    encoder(columns, options) {
       if (columns !== null) corrected.push(options?.correctsNames === true)
       return textFormat.encoder(columns)
     },

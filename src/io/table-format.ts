@@ -90,8 +90,6 @@ export interface FieldMisfits {
 }
 
 export interface EncoderOptions {
-  /** Whether a column may get a name or type that release 0.8.0 would not give it. */
-  readonly hasRefinedColumns?: boolean | undefined
   /** Whether a column that has the name of another field gives it up. */
   readonly correctsNames?: boolean | undefined
   /** The zone of times without an offset; UTC by default. */
@@ -112,11 +110,8 @@ export interface RowEncoder {
 }
 
 export interface TableFormat {
-  /**
-   * `columns` is null for a new table. Only with `isUpgraded` may the encoder add columns that release 0.7.0 would write
-   * wrongly.
-   */
-  encoder(columns: Columns | null, isUpgraded?: boolean, options?: EncoderOptions): RowEncoder
+  /** `columns` is null for a new table. */
+  encoder(columns: Columns | null, options?: EncoderOptions): RowEncoder
   /** Writes all rows of `files`, which may have earlier columns, into one file. */
   merge(columns: Columns, files: readonly Uint8Array[]): DataFile
 }

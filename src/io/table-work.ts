@@ -27,7 +27,6 @@ export interface AddedBatches {
 /** What holds for all rows of one commit. `TableFormat` and `RowEncoder` describe the fields. */
 export interface BeginJob extends EncoderOptions {
   readonly columns: Columns | null
-  readonly isUpgraded?: boolean
   readonly plain?: KnownSchema | string | undefined
 }
 

@@ -187,7 +187,6 @@ it('imported schema GUIDs survive a restart, and `consume` decodes records that 
   {
     await using target = await startBroker({ storage: { dir: dir.path } })
     await new Cli(target.bootstrap).text(['schema', 'import', '--from', source.schemaRegistry])
-    assert.equal(target.engine.node.metadata.featureLevel, 14)
   }
   await using target = await startBroker({ storage: { dir: dir.path } })
   await target.createTopic('t')

@@ -101,9 +101,6 @@ export class TableWorld {
       partitions: () => sources,
       schemas: async () => new Map(),
       subject: async name => `${name} is not registered`,
-      isUpgraded: () => true,
-      hasRefinedColumns: () => true,
-      upgrade: async () => {},
       catchUp: async () => {
         refresh()
         return true

@@ -72,7 +72,7 @@ function sourceOf({ schema }: Draft): KnownSchema {
 }
 
 function encoded(source: KnownSchema, values: readonly Buffer[]): EncodedRows {
-  const encoder = tableFormat.encoder(null, true, { hasRefinedColumns: true })
+  const encoder = tableFormat.encoder(null)
   const record = { partition: 0, offset: 0, generation: 0, timestampMs: 0, key: null, headers: [] }
   const records = values.map(value => ({ ...record, value }))
   encoder.add(records, new Map(), source)

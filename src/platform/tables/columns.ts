@@ -33,10 +33,6 @@ export interface Version {
   readonly id: number
   /** The full name and the aliases of an Avro schema's outermost type. Empty for the other formats. */
   readonly names: readonly string[]
-  /** Whether a new column may get a type that release 0.7.0 would not give it. */
-  readonly isUpgraded: boolean
-  /** Whether a column may get a name or type that release 0.8.0 would not give it. */
-  readonly hasRefinedColumns: boolean
   /** Returns the `names` of one of the `renamingSchemas`. */
   namesOf(id: number): readonly string[]
 }
@@ -77,11 +73,11 @@ export function match(before: Columns, root: Struct, version: Version): Matched 
   const sources: Sources = JSON.parse(before.sources)
   const ids = new Map<Field, number>()
   const unrefined = new Set<Shape>()
-  const { id: schema, hasRefinedColumns } = version
+  const { id: schema } = version
   let { lastId } = before
 
   function evolved(type: ColumnType | undefined, shape: Shape): ColumnType {
-    if (shape.kind === 'scalar' && shape.former && (type === undefined ? !version.isUpgraded : type !== shape.type))
+    if (shape.kind === 'scalar' && shape.former && type !== undefined && type !== shape.type)
       return evolved(type, shape.former)
     if (shape.kind === 'scalar') return type === undefined ? shape.type : widerOf(type as string, shape.type)!
     const old = typeof type === 'object' ? membersOf(type) : []
@@ -96,12 +92,10 @@ export function match(before: Columns, root: Struct, version: Version): Matched 
   }
 
   /** The forms that a field's column may have. An existing column of the first form is preferred. */
-  const formsOf = ({ shape }: Field): Shape[] =>
-    shape.unrefined === undefined ? [shape] : hasRefinedColumns ? [shape.unrefined, shape] : [shape.unrefined]
-  // Release 0.8.0 writes JSON into a column of plain text, and all writers must agree until the level is raised.
+  const formsOf = ({ shape }: Field): Shape[] => (shape.unrefined === undefined ? [shape] : [shape.unrefined, shape])
+  // JSON text does not go into a column that is known to have plain text.
   const holds = ({ id, type }: Column, field: Field, form: Shape) =>
-    fits(type, form) &&
-    !(hasRefinedColumns && form !== field.shape && isJsonText(form) && sources[id]!.isJsonText === false)
+    fits(type, form) && !(form !== field.shape && isJsonText(form) && sources[id]!.isJsonText === false)
 
   /**
    * Finds the existing column of each field. Each rule is tried for all fields before the next rule, so that a number
@@ -133,7 +127,7 @@ export function match(before: Columns, root: Struct, version: Version): Matched 
     const isRenumbered = siblings.some(source => source.isRenumbered || hasMoved(source))
     const owners = message === '' ? version.names : [message]
     const found = columnsOf(fields, old, rulesOf(version, owners, isRenumbered ? null : siblings))
-    // Release 0.7.0 matches by number. If it gets the table, it still writes the message's newest version correctly.
+    // The columns of a renumbered message keep only the numbers of its newest version.
     const keepsNumbers = !isRenumbered || siblings.every(source => source.schema <= schema)
     if (isRenumbered && keepsNumbers)
       for (const { id } of ofMessage)
@@ -147,7 +141,7 @@ export function match(before: Columns, root: Struct, version: Version): Matched 
       if (mayRename && field.name !== source.names[0]) renamed.add(column)
     }
     const taken = new Set([...forbidden, ...old.filter(each => !renamed.has(each)).map(each => each.name)].map(folded))
-    const ofFields = new Set(hasRefinedColumns ? fields.map(({ name }) => folded(name)) : [])
+    const ofFields = new Set(fields.map(({ name }) => folded(name)))
     // Renamed columns choose their names before new columns do.
     for (const field of [...found.keys(), ...fields.filter(each => !found.has(each))]) {
       const column = found.get(field)

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test'
 import protobufjs from 'protobufjs'
 import { type Decoded, decode } from './decoders/by-schema.ts'
 import { tableFormat } from './format.ts'
-import { recordOf, rowsIn, TestTable } from './testing/table.ts'
+import { newestTable, recordOf, rowsIn, TestTable } from './testing/table.ts'
 
 const logical = (type: string, logicalType: string, more = {}) => ({ type, logicalType, ...more })
 const decimal = (precision: number, scale: number) => logical('bytes', 'decimal', { precision, scale })
@@ -12,9 +12,9 @@ const long = (value: bigint | number) => protobufjs.Writer.create().sint64(Strin
 const object = (properties: object, more = {}) => ({ type: 'object', properties, ...more })
 
 describe('an Iceberg table of records without schemas', () => {
-  it('has only the _kafka column, and no data file while it has no records', async () => {
+  it("has only tidelog's own columns, and no data file while it has no records", async () => {
     const { columns, files } = await tableFormat.encoder(null).finish()
-    assert.deepEqual([columns.fields.map(({ name }) => name), files], [['_kafka'], []])
+    assert.deepEqual([columns.fields.map(({ name }) => name), files], [['_kafka', '_timestamp', '_type'], []])
   })
 
   it('stores keys and values as text or bytes, and keeps tombstones, headers and out-of-range timestamps', async () => {
@@ -437,12 +437,11 @@ describe('a field whose value does not fit its Iceberg column', () => {
 })
 
 describe('the Iceberg columns that were introduced after release 0.7.0', () => {
-  const upgraded = () => Object.assign(new TestTable(), { isUpgraded: true })
   const zoned = { type: 'string', 'connect.name': 'io.debezium.time.ZonedTimestamp' }
   const numeric = recordOf('io.debezium.data.VariableScaleDecimal', { scale: 'int', value: 'bytes' })
 
   it("hold each record's type name in `_type` and its timestamp in `_timestamp`", async () => {
-    const table = upgraded()
+    const table = newestTable()
     const file = 'package bank; message Deposited { int32 a = 1; } message Withdrawn { int32 a = 1; }'
     const union = table.register('AVRO', [recordOf('bank.Opened', {}), recordOf('bank.Closed', {})])
     const titled = table.register('JSON', object({ _type: { type: 'string' } }, { title: 'Note' }))
@@ -460,13 +459,12 @@ describe('the Iceberg columns that were introduced after release 0.7.0', () => {
     const table = new TestTable()
     const row = table.avro({ _type: 'string' })
     await table.commit(row({ _type: 'a' }))
-    table.isUpgraded = true
     await table.commit(row({ _type: 'b' }))
     assert.deepEqual(await table.values(), [{ _type: 'a' }, { _type: 'b' }])
   })
 
   it("hold Debezium's ZonedTimestamp as a timestamp and its VariableScaleDecimal as text", async () => {
-    const table = upgraded()
+    const table = newestTable()
     const row = table.avro({ at: zoned, n: numeric })
     const cases = [
       ['1970-01-01T00:00:01.5Z', 2, 1_500_000n, '-2.56', false],
@@ -492,15 +490,16 @@ describe('the Iceberg columns that were introduced after release 0.7.0', () => {
       { at: zoned, n: numeric, all: arrayOf(zoned) },
       { at2: zoned, n2: numeric.name },
     ]
-    await table.commit(table.avro(first)({ at, n, all: [at] }))
-    table.isUpgraded = true
+    // Release 0.7.0 gave these fields the columns of their plain types.
+    const plain = { at: 'string', n: { ...numeric, name: 'Plain' }, all: arrayOf('string') }
+    await table.commit(table.avro(plain)({ at, n, all: [at] }))
     await table.commit(table.avro({ ...first, ...later })({ at, n, all: [at], at2: at, n2: n }))
     const former = { at, n: { scale: 1, value: [5] }, all: [at] }
     assert.deepEqual(await table.present(), [former, { ...former, at2: 1_000_000n, n2: '0.5' }])
   })
 
   it('store a JSON string as a timestamp only if its schema allows nothing but date-time strings', async () => {
-    const table = upgraded()
+    const table = newestTable()
     const time = { type: 'string', format: 'date-time' }
     const properties = { a: time, b: { anyOf: [time, { type: 'null' }] }, c: { anyOf: [time, { type: 'string' }] } }
     await table.commit(table.register('JSON', object(properties))('{}'))

@@ -21,7 +21,6 @@ import {
   noColumns,
   ownNumber,
   renamingSchemas,
-  type Version,
   withCorrectedNames,
 } from './columns.ts'
 import { attempt, avroNamesOf, type Decoded, decode, decodeAgain, fieldAndReasonOf } from './decoders/by-schema.ts'
@@ -40,8 +39,8 @@ import { ParquetFile } from './parquet/file.ts'
 import { fieldWriters, type Write, writeNull } from './rows.ts'
 
 export const tableFormat: TableFormat = {
-  encoder: (columns, isUpgraded = false, options = {}) =>
-    new Encoder(columns && options.correctsNames ? withCorrectedNames(columns) : columns, isUpgraded, options),
+  encoder: (columns, options = {}) =>
+    new Encoder(columns && options.correctsNames ? withCorrectedNames(columns) : columns, options),
   merge({ fields }, files) {
     const merged = new ParquetFile(fields)
     for (const file of files) merged.addFile(file)
@@ -100,7 +99,6 @@ interface Typed extends Decoded {
 
 class Encoder implements RowEncoder {
   readonly neededSchemas: readonly number[]
-  readonly #level: Pick<Version, 'isUpgraded' | 'hasRefinedColumns'>
   readonly #zone: TimeZone | undefined
   #columns: Columns
   #file: ParquetFile
@@ -115,18 +113,12 @@ class Encoder implements RowEncoder {
   readonly #misfits = new Map<string, FieldMisfits>()
   #hasLocalTimes = false
 
-  constructor(before: Columns | null, isUpgraded: boolean, { hasRefinedColumns = false, timeZone }: EncoderOptions) {
-    this.#level = { isUpgraded, hasRefinedColumns }
+  constructor(before: Columns | null, { timeZone }: EncoderOptions) {
     this.#zone = timeZone === undefined || timeZone === 'UTC' ? undefined : new TimeZone(timeZone)
     // A table that began without `_timestamp` and `_type` never gets them, because a filter on them would miss its old rows.
-    const hasAll = before === null ? isUpgraded : hasOwnColumn(before, '_type')
+    const hasAll = before === null || hasOwnColumn(before, '_type')
     const root: Struct = { kind: 'struct', fields: hasAll ? ownFields : ownFields.slice(0, 1) }
-    const { columns, ...placement } = match(before ?? noColumns, root, {
-      id: 0,
-      names: [],
-      ...this.#level,
-      namesOf: () => [],
-    })
+    const { columns, ...placement } = match(before ?? noColumns, root, { id: 0, names: [], namesOf: () => [] })
     this.neededSchemas = renamingSchemas(columns)
     this.#columns = columns
     this.#file = new ParquetFile(columns.fields)
@@ -247,7 +239,7 @@ class Encoder implements RowEncoder {
       const other = schemas.get(id)
       return typeof other === 'object' ? avroNamesOf(other) : []
     }
-    const version = { id: source.id, names: avroNamesOf(source), ...this.#level, namesOf }
+    const version = { id: source.id, names: avroNamesOf(source), namesOf }
     const matched = attempt(() => match(this.#columns, root, version))
     const plan = typeof matched === 'string' ? matched : { root, ids: matched.ids, unrefined: matched.unrefined }
     this.#plans[part].set(decoder, plan)

@@ -1,5 +1,4 @@
 /** A schema that a client has sent: finds it among a subject's versions, and checks its compatibility with them. */
-import { schemaGuids } from '../../base/feature-levels.ts'
 import type { SchemaReference, StoredSchema, SubjectVersion } from '../../cluster/schemas/types.ts'
 import {
   entriesLastMark,
@@ -13,9 +12,6 @@ import type { GivenSchema } from './request.ts'
 import type { RegistryView } from './view.ts'
 
 const conflictsMax = 20
-
-/** A node of release 0.4.0 would not find a schema whose map entries were moved, and would add it again. */
-const movedEntries = { level: schemaGuids, name: 'Imports of schemas with a map field before a nested message' }
 
 /** Undefined for a schema that does not parse. */
 const likenesses = new WeakMap<StoredSchema, NormalizedSchema | undefined>()
@@ -48,15 +44,8 @@ export class Candidate {
   /** The schema as it would be stored, and why it is not valid. */
   async identified(): Promise<StoredSchema & { readonly problem: string | null }> {
     const [identity, former] = [await this.#identify(), await this.#former()]
-    const { hash, text } = former && (this.#isUpgrading || this.#view.stored.hasHash(former.hash)) ? former : identity
+    const { hash, text } = former && this.#view.stored.hasHash(former.hash) ? former : identity
     return { hash, text, problem: identity.problem, type: this.#source.type, references: this.#references }
-  }
-
-  /** An imported id cannot be replaced after the upgrade, as that of a producer is. */
-  async requireAgreedIndexes(): Promise<void> {
-    const { former } = await this.#identify()
-    const refusal = former && this.#view.context.deps.storage.features.whyOutdated(movedEntries)
-    if (refusal) throw new RegistryError('unavailable', refusal.message)
   }
 
   async #identify(): Promise<Identity> {
@@ -65,16 +54,12 @@ export class Candidate {
     return this.#identity
   }
 
-  get #isUpgrading(): boolean {
-    return !this.#view.context.deps.storage.features.isSupported(movedEntries)
-  }
-
   /** An id of release 0.4.0 stays the sender's, unless the sender is Java and counts entries that the id's text lacks. */
   async #former(): Promise<Identity['former']> {
     const { hash, former } = await this.#identify()
     const { client, skipsEntries } = this.#given
     const isJava = isSerialized(this.#source) ? client === 'java' : !hash.endsWith(entriesLastMark)
-    return isJava && !skipsEntries && !this.#isUpgrading ? undefined : former
+    return isJava && !skipsEntries ? undefined : former
   }
 
   async parsed(): Promise<StoredSchema> {

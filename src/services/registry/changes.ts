@@ -4,7 +4,6 @@
  *     catch up → read the subject → check → propose against the subject's revision → after a conflict, again
  */
 
-import { schemaGuids, schemaRegistry } from '../../base/feature-levels.ts'
 import type { AuditEvent } from '../../broker/audit/events.ts'
 import { audit } from '../../broker/request/audit.ts'
 import { guidOf } from '../../cluster/schemas/guids.ts'
@@ -22,9 +21,6 @@ import { Candidate } from './candidate.ts'
 import { RegistryError } from './errors.ts'
 import type { GivenSchema } from './request.ts'
 import type { RegistryView, Setting } from './view.ts'
-
-const feature = { level: schemaRegistry, name: 'Schemas' }
-const importedGuids = { level: schemaGuids, name: 'Imported schema GUIDs' }
 
 /** Returns the schema's id and version, which are the existing ones if the subject has the schema. */
 export async function register(view: RegistryView, subject: string, given: GivenSchema) {
@@ -64,7 +60,6 @@ export async function importVersion(view: RegistryView, subject: string, given: 
   const result = { id, version: 0, isNew: false, lacksGuid: false, problem: null as string | null }
   await change(view, subject, async () => {
     const candidate = new Candidate(view, given, true)
-    await candidate.requireAgreedIndexes()
     const { problem, ...own } = await candidate.identified()
     const isKnown = (await candidate.findExactly([{ id }])) !== undefined
     if (!isKnown && (await candidate.findRenumbered([{ id }]))) {
@@ -191,8 +186,6 @@ function change(view: RegistryView, subject: string, plan: () => Promise<Subject
       const obstacle = view.stored.obstacle(command)
       if (obstacle === 'stale') continue
       if (obstacle !== null) throw refusalOf(view, obstacle, command)
-      const refusal = await storage.features.requireLevel('guid' in command && command.guid ? importedGuids : feature)
-      if (refusal !== null) throw new RegistryError('unavailable', refusal.message)
       const outcome = await storage.metadata.propose(command).catch(error => {
         audit(view.context, eventOf(command, null), 'unknown')
         throw error

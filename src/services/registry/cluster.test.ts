@@ -1,13 +1,11 @@
-/** The validation of schema ids on three engines: leaders that lag, forwarded records, and nodes of an earlier release. */
+/** The validation of schema ids on three engines: leaders that lag, and forwarded records. */
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
-import { schemaValidation } from '../../base/feature-levels.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { exemptMark } from '../../broker/records/append.ts'
 import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
 import { batchOf, errorIn } from '../../broker/testing/test-broker.ts'
 import { apis } from '../../wire/api-keys.ts'
-import { linkTopicsApi } from '../links/messages.ts'
 
 const validates = { name: 'confluent.value.schema.validation', value: 'true' }
 const framed = (id: number) => ({ value: Buffer.of(0, id >> 24, id >> 16, id >> 8, id, 2) })
@@ -91,42 +89,4 @@ it('every node reports the index of a refused record, and no client can bypass s
     )
   }
   assert.equal(partition.logEndOffset, 2)
-})
-
-it('schema validation cannot be enabled while a node runs an earlier release, and enabling it raises the feature level', async () => {
-  await using cluster = await EngineCluster.start(3)
-  const { ask, engine } = cluster.node(1)
-  const create = async (name: string, configs: (typeof validates)[], validateOnly = false) => {
-    const topics = [{ name, numPartitions: 1, replicationFactor: 3, assignments: [], configs }]
-    return (await ask(apis.createTopics, 7, { topics, timeoutMs: 30_000, validateOnly })).topics[0]!
-  }
-  const alter = async (config: typeof validates) => {
-    const resources = [{ resourceType: 2, resourceName: 'plain', configs: [config] }]
-    return (await ask(apis.alterConfigs, 2, { resources, validateOnly: false })).responses[0]!
-  }
-  const link = async () => {
-    const sourceTopicId = engine.topicByName('plain')!.id
-    const topics = [
-      { name: 'copy', sourceTopicId, partitions: 1, configs: [], deleteRetentionMs: -1, completeAgeMs: -1 },
-    ]
-    const request = { sourceClusterId: 'other', creates: true, replicationFactor: 3, ownConfigs: [validates], topics }
-    return (await ask(linkTopicsApi, 0, request)).topics[0]!
-  }
-  const setRelease = (featureLevel: number) => {
-    const { nodes } = engine.node.metadata
-    nodes.set(3 as NodeId, { ...nodes.get(3 as NodeId)!, featureLevel })
-  }
-  await create('plain', [])
-  setRelease(schemaValidation - 1)
-  const ofKeys = { ...validates, name: 'confluent.key.schema.validation' }
-  for (const response of [await create('t', [validates]), await alter(validates), await alter(ofKeys), await link()]) {
-    assert.equal(errorIn(response), 'INVALID_CONFIG')
-    assert.match(JSON.stringify(response), /node 3 runs an earlier release/)
-  }
-  assert.equal(errorIn(await alter({ ...validates, value: 'false' })), 'NONE')
-  setRelease(schemaValidation)
-  assert.equal(errorIn(await create('t', [validates], true)), 'NONE')
-  assert.ok(engine.node.metadata.featureLevel < schemaValidation)
-  assert.equal(errorIn(await alter(validates)), 'NONE')
-  assert.equal(engine.node.metadata.featureLevel, schemaValidation)
 })

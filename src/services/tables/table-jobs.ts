@@ -24,7 +24,7 @@ export function tableJobs(format: TableFormat, decompress: Decompress): TableJob
   let plain: BeginJob['plain']
   return {
     begin(job) {
-      encoder = format.encoder(job.columns, job.isUpgraded, job)
+      encoder = format.encoder(job.columns, job)
       plain = job.plain
       schemas = new Map()
       return null

@@ -34,12 +34,6 @@ export interface WriterDeps extends CopierDeps, CommitDeps {
   /** Bounds how many tables hold records or files in memory. */
   readonly memory: Slots
   readonly failureSources?: FailureSources
-  /** Whether the cluster's feature level rules out writers of release 0.7.0. */
-  isUpgraded(): boolean
-  /** Whether it also rules out those of release 0.8.0. */
-  hasRefinedColumns(): boolean
-  /** Raises the level as far towards that as the releases of the nodes allow. */
-  upgrade(): Promise<void>
   /** Returns the latest schema of a subject if that is a JSON Schema, or else why there is none. */
   subject(name: string): Promise<KnownSchema | string>
   partitions(): readonly PartitionSource[]
@@ -191,10 +185,9 @@ export class TableWriter {
     const { clock } = this.#deps
     if (this.#lifetime.isOver) throw closed()
     const [columns, before] = [columnsOf(metadata), progressOf(metadata)]
-    const level = { isUpgraded: this.#deps.isUpgraded(), hasRefinedColumns: this.#deps.hasRefinedColumns() }
     const plain = await this.#plainSchema()
     const { timeZone } = this.#deps.settings()
-    const begin = { columns, ...level, plain, timeZone, correctsNames: !before.hasCorrectedNames }
+    const begin = { columns, plain, timeZone, correctsNames: !before.hasCorrectedNames }
     const { rows, progress, problem } = await this.#copier.copy(turns, begin, before)
     this.#lag = this.#lagOf(sources, before)
     if (JSON.stringify(progress) === JSON.stringify(before)) return { problem }
@@ -259,9 +252,8 @@ export class TableWriter {
       this.#mayMerge = true
       return this.#adopt(this.#table)
     }
-    await this.#deps.upgrade()
     const { columns } = await child.use(async () => {
-      await work('begin', { columns: null, isUpgraded: this.#deps.isUpgraded() })
+      await work('begin', { columns: null })
       return (await work('finish', {})) ?? restarted()
     })
     const counts = { errorRows: 0, lastError: null, missedOffsets: 0, gaps: [] }

@@ -3,7 +3,6 @@
 import { Slots } from '../../base/concurrently.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Access } from '../../broker/access/api-permissions.ts'
-import { newColumns, timeZones } from '../../broker/admin/table-config.ts'
 import { nothingFound } from '../../broker/records/fetch-read.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { TableSettings } from '../../config/topic-settings.ts'
@@ -76,15 +75,6 @@ export class TableWriters {
       partitions: () => this.#sourcesOf(topic()),
       schemas: keys => this.#schemas(first, keys),
       subject: name => this.#latestJson(first, name),
-      isUpgraded: () => storage.features.has(newColumns),
-      hasRefinedColumns: () => storage.features.has(timeZones),
-      async upgrade() {
-        for (const feature of [timeZones, newColumns]) {
-          const refusal = await storage.features.requireLevel(feature)
-          if (refusal !== null && refusal.error !== 'UNSUPPORTED_VERSION')
-            throw new TidelogError('REFUSED', refusal.message)
-        }
-      },
       catchUp: () => storage.catchUp(),
       whyNoStore: async () =>
         storage.metadata.current?.tables.records.get(first.id)?.isRemoving ? removing : this.#whyNoStore(),

@@ -1,7 +1,7 @@
 /** The numbers, the refined properties and the names of JSON records in a table. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { newestTable, TestTable } from '../testing/table.ts'
+import { newestTable, type TestTable } from '../testing/table.ts'
 
 const [string, integer, number] = [{ type: 'string' }, { type: 'integer' }, { type: 'number' }]
 const time = { type: 'string', format: 'date-time' }
@@ -11,16 +11,21 @@ const arrayOf = (items: unknown) => ({ type: 'array', items })
 const extended = (...parts: object[]) => ({ allOf: parts.map(object) })
 const typesOf = (table: TestTable) => table.described.replace('_timestamp timestamptz, _type string, ', '')
 
-/** A table at the feature level of release 0.8.0. */
-const earlierTable = () => Object.assign(new TestTable(), { isUpgraded: true })
-
-function raiseLevel(table: TestTable): void {
-  table.options = newestTable().options
+/**
+ * Writes a row into columns as release 0.8.0 left them. It took a refined property for one of any type, which is how
+ * `properties` must have it, and did not store which columns have JSON text.
+ */
+async function writeAsEarlier(table: TestTable, properties: object, json: string, hasKey = false): Promise<void> {
+  const value = table.register('JSON', object(properties))(json)
+  await table.commit({ key: hasKey ? value : null, value })
+  const stored = JSON.parse(table.columns!.sources)
+  const sources = JSON.stringify(stored, (key, each) => (key === 'isJsonText' ? undefined : each))
+  table.columns = { ...table.columns!, sources }
 }
 
 describe('a JSON number in an Iceberg table', () => {
   async function outcomes(...words: string[]) {
-    const table = earlierTable()
+    const table = newestTable()
     const framed = table.register('JSON', object({ d: number }))
     await table.commit(...words.map(word => framed(`{"d":${word}}`)))
     return (await table.rows()).map(({ d, _kafka }) => [_kafka['error'] ?? d, _kafka['value_bytes'] !== null])
@@ -52,7 +57,7 @@ describe('a JSON number in an Iceberg table', () => {
   })
 
   it('leaves the other fields their values if it is NaN where no double is', async () => {
-    const table = earlierTable()
+    const table = newestTable()
     await table.commit(table.register('JSON', object({ i: integer, s: string }))('{"i":NaN,"x":[NaN],"s":"a"}'))
     assert.deepEqual([await table.present(), table.errorRows], [[{ s: 'a' }], 1])
   })
@@ -107,10 +112,9 @@ describe('a JSON property that another part of its schema only refines', () => {
   })
 
   it('stays JSON text in an existing column, also in later versions and for values of another type', async () => {
-    const table = earlierTable()
+    const table = newestTable()
+    await writeAsEarlier(table, { status: {}, cents: {} }, paid)
     const first = table.register('JSON', payment)
-    await table.commit(first(paid))
-    raiseLevel(table)
     const later = table.register('JSON', { allOf: [payment, extended({ fee: integer }, { fee: note })] })
     await table.commit(first(paid), later('{"status":"paid","cents":250,"fee":1}'), later('{"cents":"none"}'))
     assert.deepEqual(await table.present(), [asText, asText, { ...asText, fee: 1n }, { cents: '"none"' }])
@@ -118,12 +122,12 @@ describe('a JSON property that another part of its schema only refines', () => {
   })
 
   it('stays as it was in existing lists, maps, keys and columns of date-times', async () => {
-    const table = earlierTable()
+    const table = newestTable()
+    const json = '{"list":["a"],"map":{"k":"a"},"at":"soon"}'
+    await writeAsEarlier(table, { list: arrayOf({}), map: {}, at: string }, json, true)
     const more = (type: object) => ({ list: arrayOf(type), map: { type: 'object', additionalProperties: type } })
     const framed = table.register('JSON', extended({ ...more(string), at: time }, { ...more(note), at: string }))
-    const value = framed('{"list":["a"],"map":{"k":"a"},"at":"soon"}')
-    await table.commit({ key: value, value })
-    raiseLevel(table)
+    const value = framed(json)
     await table.commit({ key: value, value })
     const row = { list: ['"a"'], map: '{"k":"a"}', at: 'soon' }
     const expected = { _timestamp: 1_000_000n, _type: null, ...row, _key: row }
@@ -131,27 +135,25 @@ describe('a JSON property that another part of its schema only refines', () => {
   })
 
   it('leaves another field its type while it is a list that stays JSON text', async () => {
-    const table = earlierTable()
+    const table = newestTable()
+    await writeAsEarlier(table, { list: {} }, '{}')
     const schema = extended({ list: arrayOf(integer), n: integer }, { list: note })
     await table.commit(table.register('JSON', schema)('{"list":[1],"n":2}'))
-    assert.deepEqual(await table.present(), [{ list: '[1]', n: 2n }])
+    assert.deepEqual(await table.present(), [{}, { list: '[1]', n: 2n }])
   })
 
   it('goes on in the columns of an earlier version that did not refine it', async () => {
-    const table = earlierTable()
+    const table = newestTable()
     await table.commit(table.register('JSON', object({ status: string, cents: integer }))(paid))
-    raiseLevel(table)
     await table.commit(table.register('JSON', payment)(paid))
     assert.deepEqual(await table.present(), [asValues, asValues])
   })
 
-  it('stays in the column with a suffix that it got before the feature level was raised', async () => {
-    const table = earlierTable()
-    await table.commit(table.register('JSON', object({ status: string, cents: integer }))(paid))
-    const refined = table.register('JSON', payment)(paid)
-    await table.commit(refined)
-    raiseLevel(table)
-    await table.commit(refined)
+  it('stays in the column with a suffix that release 0.8.0 gave it', async () => {
+    const table = newestTable()
+    await writeAsEarlier(table, { status: string, cents: integer }, paid)
+    await writeAsEarlier(table, { status: {}, cents: {} }, paid)
+    await table.commit(table.register('JSON', payment)(paid))
     const split = { status: '"paid"', cents_2: '250' }
     assert.deepEqual(await table.present(), [asValues, split, split])
   })

@@ -12,9 +12,9 @@ export type Row = Record<string, unknown> & { _kafka: Record<string, unknown> }
 export class TestTable {
   readonly schemas = new Map<number, KnownSchema>()
   readonly files: DataFile[] = []
-  columns: Columns | null = null
+  /** Has no `_timestamp` and `_type`, like a table of release 0.7.0, so that rows show only a schema's fields. */
+  columns: Columns | null = onlyKafka()
   errorRows = 0
-  isUpgraded = false
   options: EncoderOptions = {}
   /** The schema of values that name none. */
   plain: KnownSchema | string | undefined
@@ -52,11 +52,7 @@ export class TestTable {
 
   /** Writes one file. */
   async commit(...records: (Buffer | Partial<TableRecord>)[]): Promise<DataFile> {
-    const encoder = tableFormat.encoder(
-      this.columns && JSON.parse(JSON.stringify(this.columns)),
-      this.isUpgraded,
-      this.options,
-    )
+    const encoder = tableFormat.encoder(this.columns && JSON.parse(JSON.stringify(this.columns)), this.options)
     const base = { partition: 0, generation: 0, timestampMs: 1000, key: null, value: null, headers: [] }
     const parts = records.map(record => (Buffer.isBuffer(record) ? { value: record } : record))
     encoder.add(
@@ -94,9 +90,16 @@ export class TestTable {
   }
 }
 
-/** A table of a cluster at the newest feature level. */
+/** A table that this release begins. */
 export const newestTable = (timeZone = 'UTC'): TestTable =>
-  Object.assign(new TestTable(), { isUpgraded: true, options: { hasRefinedColumns: true, timeZone } })
+  Object.assign(new TestTable(), { columns: null, options: { timeZone } })
+
+function onlyKafka(): Columns {
+  const { fields, sources } = tableFormat.encoder(null).finish().columns
+  const lastId = fields[1]!.id - 1
+  const own = Object.entries(JSON.parse(sources)).filter(([id]) => Number(id) <= lastId)
+  return { fields: fields.slice(0, 1), lastId, sources: JSON.stringify(Object.fromEntries(own)) }
+}
 
 export const recordOf = (name: string, fields: Record<string, unknown>, aliases: Record<string, string[]> = {}) => ({
   type: 'record',
