@@ -30,7 +30,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'src/**/cluster.test.ts',
     'src/broker/{broker,elastic,admin/broker-config-changes,relay/relay,relay/retries,request/long-responses,request/nearest-replica}.test.ts',
     'src/{config/min-insync,coordinator/groups/staged-offsets,link/link}.test.ts',
-    'src/services/{activity/activity,tables/hold,queues/dedup/deduplicator,queues/schedules/schedules,text/takes}.test.ts',
+    'src/services/{activity/activity,tables/hold,queues/defaults,queues/dedup/deduplicator,queues/schedules/schedules,text/takes}.test.ts',
     'test/idle-entries.test.ts',
     'src/server/own-name.test.ts',
     'src/engine/{eraser,reassignments,remote-reads,replaced-disks,shrinking,stale-leader,stop-wait,trimmed-records,unknown-producers}.test.ts',

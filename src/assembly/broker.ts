@@ -62,6 +62,7 @@ import { demoteUser, describePrincipals } from '../services/principals/handler.t
 import { Deduplicator } from '../services/queues/dedup/deduplicator.ts'
 import { queueToolHandlers } from '../services/queues/handlers.ts'
 import { HandleSubsystem, type HandleSubsystemDeps } from '../services/queues/handles/node-handles.ts'
+import { holdForQueues } from '../services/queues/holds/node-holds.ts'
 import { scheduleToolHandlers } from '../services/queues/schedules/handlers.ts'
 import { ScheduleSubsystem } from '../services/queues/schedules/node-schedules.ts'
 import { registryHandler } from '../services/registry/handler.ts'
@@ -201,7 +202,8 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     mayJobHaveCrashed: options.mayJobHaveCrashed,
     hasRefusedIds: (): boolean => deduplicator.leader.hasRefusedIds,
     append,
-    createTopic: (name, configs) => services.ownGateway(peerConnection.principal).createTopic(name, { configs }),
+    createTopic: (name, configs, partitions = -1) =>
+      services.ownGateway(peerConnection.principal).createTopic(name, { configs, partitions }),
     report: what => options.onReport?.(what),
     ...hooks,
   })
@@ -338,6 +340,12 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     tables,
     schedules,
     queues,
+    holdForQueues({
+      ...deps,
+      store: queueStore,
+      held: queues.loaded.held,
+      gateway: () => services.ownGateway(peerConnection.principal),
+    }),
     handles,
     deduplicator.leader,
     relay,

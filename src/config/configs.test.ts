@@ -83,6 +83,7 @@ test("a topic without overrides has Kafka's defaults", () => {
     keepsHistory: false,
     acceptsResults: false,
     keptFor: [],
+    queueHolds: { jobs: 'never', expiringFor: [], letters: false },
     allowsDelays: false,
     auditsReads: false,
     schemaValidation: null,

@@ -17,6 +17,7 @@ import type { CompactionSettings, ScrubSettings } from './compaction-settings.ts
 import { type ErasureSettings, erasureWaitMs } from './erasure-settings.ts'
 import { kafkaOnlyBrokerConfigs } from './kafka-only-broker-configs.ts'
 import { nearestName } from './nearest-name.ts'
+import { queueHoldsIn } from './queue-defaults.ts'
 import { notStoredText, tieringConflict } from './tiering-rules.ts'
 import { type TieringSettings, tieringSettings } from './tiering-settings.ts'
 import {
@@ -33,7 +34,7 @@ import {
   type TopicConfigName,
   topicConfigTable,
 } from './topic-config-table.ts'
-import { linkIn } from './topic-link.ts'
+import { isLinked, linkIn } from './topic-link.ts'
 import {
   type CompressionType,
   compressionTypes,
@@ -316,6 +317,7 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
     keepsHistory: text('tidelog.results.history').toLowerCase() === 'true',
     idWindowMs: number('tidelog.id.window.ms'),
     keptFor: listItems(text('tidelog.retention.share.groups')).filter(groupId => groupId !== ''),
+    queueHolds: queueHoldsIn(overrides, link !== null && isLinked({ link })),
     allowsDelays: text('tidelog.share.delay.enable').toLowerCase() === 'true',
     allowsPriorities: text('tidelog.share.priority.enable').toLowerCase() === 'true',
     acceptsDeadLetters: text('errors.deadletterqueue.group.enable').toLowerCase() === 'true',

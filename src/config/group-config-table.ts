@@ -111,7 +111,7 @@ const rows = [
     name: 'errors.deadletterqueue.topic.name',
     type: 'string',
     default: '',
-    doc: "The topic for a share group's dead letters: records that were rejected or reached the delivery limit. Empty for none.",
+    doc: "The topic for a share group's dead letters: records that were rejected or reached the delivery limit. Empty for none. If it is not set, a group that was opened as a queue keeps them in a topic of the broker's.",
   },
   {
     name: 'share.auto.offset.reset',
@@ -241,7 +241,7 @@ const rows = [
     type: 'int',
     default: '0',
     min: 0,
-    doc: 'How long a record waits after its first failed delivery to a share group. The wait doubles with each failure, with jitter.',
+    doc: 'How long a record waits after its first failed delivery to a share group. The wait doubles with each failure, with jitter. For a group that was opened as a queue, the default is 1000.',
   },
 ] as const satisfies readonly GroupConfigDefinition[]
 

@@ -3,6 +3,8 @@
  * broker's startup config, the built-in default. A group's own value is validated against the broker's bounds when it
  * is set. It is also clamped to them when it is read, because the bounds may differ after a restart.
  */
+
+import { ownLetterTopicOf } from '../security/own-letter-topics.ts'
 import { type BrokerConfigs, brokerDefinition, checkValue, listItems, shorten, toNumber } from './configs.ts'
 import {
   type GroupConfigDefinition,
@@ -11,6 +13,7 @@ import {
   type HeartbeatProtocol,
 } from './group-config-table.ts'
 import { nearestName } from './nearest-name.ts'
+import { queueBackoffMs, queueMark } from './queue-defaults.ts'
 import { topicNameProblem } from './topic-names.ts'
 
 /** One group's configs for each type of group, together with the broker's limits for groups. */
@@ -82,6 +85,8 @@ export interface DeadLetterConfig {
    */
   readonly requiredPrefix: string
   readonly createsTopic: boolean
+  /** Whether the topic is the broker's own, because the queue names none. The ACLs of the jobs' topics then apply. */
+  readonly isOwn: boolean
 }
 
 export interface StreamsGroupConfig extends MembershipConfig {
@@ -99,7 +104,7 @@ const protocols: readonly HeartbeatProtocol[] = ['consumer', 'share', 'streams']
  * Computes a group's effective configs. The overrides were validated when they were stored, and one that this release
  * does not know is ignored.
  */
-export function groupConfig(broker: BrokerLayers, overrides: Overrides = new Map()): GroupConfig {
+export function groupConfig(broker: BrokerLayers, overrides: Overrides = new Map(), groupId = ''): GroupConfig {
   const text = (name: GroupConfigName) => effectiveValue(broker, overrides, definitions.get(name)!)
   const number = (name: GroupConfigName) => toNumber(text(name))
   const membership = (protocol: HeartbeatProtocol): MembershipConfig => {
@@ -116,7 +121,9 @@ export function groupConfig(broker: BrokerLayers, overrides: Overrides = new Map
   }
   const backoffMs = number('tidelog.share.retry.backoff.ms')
   const rate = { max: number('tidelog.share.rate.max'), windowMs: number('tidelog.share.rate.window.ms') }
+  const hasOwnLetters = overrides.has(queueMark) && !overrides.has('errors.deadletterqueue.topic.name')
   const deadLetters = {
+    isOwn: false,
     topic: text('errors.deadletterqueue.topic.name'),
     copiesRecord: isTrue(text('errors.deadletterqueue.copy.record.enable')),
     requiredPrefix: brokerValue(broker, 'errors.deadletterqueue.topic.name.prefix'),
@@ -145,7 +152,7 @@ export function groupConfig(broker: BrokerLayers, overrides: Overrides = new Map
       keyConcurrency: number('tidelog.share.key.concurrency'),
       isPaused: isTrue(text('tidelog.share.paused')),
       rate: rate.max > 0 ? rate : null,
-      deadLetters: deadLetters.topic === '' ? null : deadLetters,
+      deadLetters: hasOwnLetters ? ownLettersOf(groupId) : deadLetters.topic === '' ? null : deadLetters,
       sessionsMax: toNumber(brokerValue(broker, 'group.share.max.share.sessions')),
     },
     streams: {
@@ -156,6 +163,10 @@ export function groupConfig(broker: BrokerLayers, overrides: Overrides = new Map
   }
 }
 
+function ownLettersOf(groupId: string): DeadLetterConfig {
+  return { topic: ownLetterTopicOf(groupId), copiesRecord: true, requiredPrefix: '', createsTopic: true, isOwn: true }
+}
+
 export function groupDefinition(name: string): GroupConfigDefinition | undefined {
   return definitions.get(name)
 }
@@ -163,6 +174,8 @@ export function groupDefinition(name: string): GroupConfigDefinition | undefined
 /** The value that applies to a group with these overrides. */
 export function effectiveValue(broker: BrokerLayers, overrides: Overrides, row: GroupConfigDefinition): string {
   const own = overrides.get(row.name)
+  if (own === undefined && row.name === 'tidelog.share.retry.backoff.ms' && overrides.has(queueMark))
+    return String(Math.min(queueBackoffMs, Number(overrides.get('tidelog.share.retry.backoff.max.ms') ?? Infinity)))
   if (own === undefined) return row.synonym === undefined ? row.default : brokerValue(broker, row.synonym)
   const { min, max } = boundsOf(broker, row)
   return Number(own) > max ? String(max) : Number(own) < min ? String(min) : own

@@ -434,6 +434,14 @@ export const topicConfigTable = [
     doc: 'How long after a job with an id was added to a queue another job with that id is not stored.',
   },
   {
+    name: 'tidelog.queue',
+    type: 'string',
+    default: '',
+    oneOf: ['', 'true', 'false', 'deleted', 'dead-jobs'],
+    synonyms: [],
+    doc: "`true` for a topic that was created as a queue: unless it has its own retention.ms, retention by time waits for its unfinished jobs. The broker sets `deleted` when one of its queues is deleted, and then waits only for those that exist. `dead-jobs` marks the broker's topic for a queue's dead jobs.",
+  },
+  {
     name: 'tidelog.results.accept',
     type: 'boolean',
     default: 'false',
@@ -461,6 +469,13 @@ export const topicConfigTable = [
     default: '',
     synonyms: [],
     doc: 'The share groups whose unfinished records retention.ms does not delete. retention.bytes still applies.',
+  },
+  {
+    name: 'tidelog.retention.share.groups.exclude',
+    type: 'list',
+    default: '',
+    synonyms: [],
+    doc: 'The share groups for which a topic with tidelog.queue does not wait. Commas, percent signs and outer spaces in an id are percent-encoded.',
   },
   {
     name: 'tidelog.segment.records',

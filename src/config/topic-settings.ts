@@ -1,4 +1,5 @@
 /** A topic's effective configs, parsed and with defaults applied. `configs.ts` computes them. */
+import type { QueueHolds } from './queue-defaults.ts'
 import type { TopicLink } from './topic-link.ts'
 
 export const compressionTypes = ['producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'] as const
@@ -74,6 +75,7 @@ export interface TopicSettings {
   readonly acceptsResults: boolean
   /** `tidelog.retention.share.groups`: retention by time waits until these groups have finished a record. */
   readonly keptFor: readonly string[]
+  readonly queueHolds: QueueHolds
   /** `tidelog.share.delay.enable`: share groups honor the header `tidelog-deliver-after`. */
   readonly allowsDelays: boolean
   /** `tidelog.share.priority.enable`: share groups honor the header `tidelog-priority`. */

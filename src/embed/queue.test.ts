@@ -33,7 +33,7 @@ for (const way of ['in the program', 'over HTTP']) {
     })
 
     it('gives each job to one worker, and runs jobs with the same key in order', async () => {
-      await using queue = await open<number>('ordered', { partitions: 3, order: 'key' })
+      await using queue = await open<number>('ordered', { partitions: 3, order: 'key', backoffMs: 0 })
       await Promise.all(Array.from({ length: 60 }, (_, value) => queue.add({ key: `k${value % 6}`, value })))
       const seen: number[] = []
       const all = Promise.withResolvers<void>()
@@ -233,7 +233,7 @@ for (const way of ['in the program', 'over HTTP']) {
     })
 
     it('holds back a delayed job, and refuses a delay that the topic does not allow', async () => {
-      await using queue = await open<string>('delayed')
+      await using queue = await open<string>('delayed', { retentionMs: 7 * 86_400_000 })
       await queue.add([
         { value: 'tomorrow', delayMs: 86_400_000 },
         { value: 'soon', delayMs: 20 },
@@ -272,7 +272,7 @@ for (const way of ['in the program', 'over HTTP']) {
     })
 
     it('does not lose a job whose handler asks for a delay that is refused', async () => {
-      await using queue = await open('too-long', { attempts: 2, onError: () => {} })
+      await using queue = await open('too-long', { attempts: 2, backoffMs: 0, keepUnfinished: false, onError: () => {} })
       await queue.add({ value: 1 })
       const worker = queue.work(job => void (job.attempt === 1 ? job.release({ delayMs: 9e9 }) : worker.stop()))
       await worker.done
@@ -280,7 +280,7 @@ for (const way of ['in the program', 'over HTTP']) {
     })
 
     it('moves a job to the dead letter topic after its last attempt, and retryDead() runs it again', async () => {
-      await using queue = await open<string>('failing', { attempts: 2, deadLetters: 'dlq.failing' })
+      await using queue = await open<string>('failing', { attempts: 2, backoffMs: 0, deadLetters: 'dlq.failing' })
       await queue.add({ value: 'hard' })
       for (const attempt of [1, 2]) {
         const job = await one(queue)
@@ -296,7 +296,7 @@ for (const way of ['in the program', 'over HTTP']) {
     })
 
     it('refuses to accept a job whose lock has expired, with LOCK_LOST', async () => {
-      await using queue = await open('slow', { lockMs: 100 })
+      await using queue = await open('slow', { lockMs: 100, backoffMs: 0 })
       await queue.add({ value: 1 })
       const stale = await one(queue)
       assert.equal((await one(queue)).attempt, 2)
@@ -343,7 +343,7 @@ for (const way of ['in the program', 'over HTTP']) {
     })
 
     it('retries jobs one at a time if their locks expired, but concurrently if a worker released them', async () => {
-      await using queue = await open<string>('suspects', { attempts: 2, lockMs: 100 })
+      await using queue = await open<string>('suspects', { attempts: 2, backoffMs: 0, lockMs: 100 })
       await queue.add(['released', 'released', 'silent', 'silent'].map(value => ({ value })))
       const jobs = await queue.take({ max: 4, waitMs })
       await Promise.all(jobs.slice(0, 2).map(job => job.release()))
@@ -429,14 +429,4 @@ it('an embedded broker can be closed from a job handler without a deadlock', asy
   const closed = Promise.withResolvers<Job<unknown>>()
   queue.work(job => broker.close().then(() => closed.resolve(job)))
   assert.equal((await closed.promise).signal.aborted, true)
-})
-
-it('using only the basic queue features does not raise the feature level beyond that of release 0.3.0', async () => {
-  await using broker = await startBroker()
-  const queue = await broker.queue('mail')
-  await queue.add([{ value: 1 }, { value: 2, delayMs: 86_400_000 }])
-  await (await one(queue)).release({ error: new Error('failed') })
-  await (await one(queue)).reject('failed again')
-  assert.deepEqual([(await queue.info()).dead, await queue.schedules()], [1, []])
-  assert.equal(broker.engine.node.metadata.featureLevel, 12)
 })

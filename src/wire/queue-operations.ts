@@ -248,6 +248,10 @@ export const deliveryOperations = {
   },
 } as const
 
+export const givenLetterTopic = omissible(
+  either(string('The name of the dead-letter topic.'), oneOf([false], 'Dead jobs are only counted.')),
+)
+
 /**
  * The operations that manage a queue. Each is a route of the group, and a method of the same name in the queue service.
  * `action` is its name in the log.
@@ -272,7 +276,7 @@ export const controls = {
           integer('The most jobs of one key that run at once, while the keys take turns. 0 removes both.'),
         ),
         isolation: omissible(string()),
-        deadLetters: omissible(string('The name of the dead-letter topic.')),
+        deadLetters: givenLetterTopic,
         idWindowMs: optionalCount,
         keepResultsMs: omissible(integer('How long the results of jobs with ids are kept. 0 keeps none.')),
         keepHistory: omissible(

@@ -102,7 +102,7 @@ test('deleted, trimmed and expired records are erased from all disks and the obj
   for (const name of namesOf('partly')) assert.equal(await read(name), 'later\n')
 })
 
-test('a job, its result, its errors and its dead letter are erased after their retention', async () => {
+test('a job, its result, its errors and its discarded dead letter are erased after their retention', async () => {
   await using dir = await tempDir()
   const options = { dataDir: dir.path, httpPort: 0, set: { ...set, 'log.retention.ms': 3000 } }
   await using tidelog = await Tidelog.start(options)
@@ -118,6 +118,8 @@ test('a job, its result, its errors and its dead letter are erased after their r
   const marks = ['job', 'result', 'error-first', 'error-last', 'schedule']
   assert.deepEqual(foundIn(dir.path, marks), marks)
   await queue.unschedule('daily')
+  await eventually(waitMs, 'the dead letters', async () => (await queue.info()).deadLettersWaiting === 0)
+  assert.equal(await queue.discardDead(), 2)
   await eventually(waitMs, 'the end of the last error', async () => (await queue.info()).lastError === null)
   await eventually(waitMs, 'erasure', () => foundIn(dir.path, marks).length === 0, 500)
   await queue.add({ id: 'done too', value: 'again' })

@@ -256,7 +256,7 @@ it('through restarts and kills, 20,000 jobs are each added once, and run twice o
     stack
       .use(connect(rotated(linkUrls, at), { upgrade: at !== 1 }))
       .queue<string>('jobs', { timeoutMs: waitMsMax, ...more })
-  const producers = await Promise.all(urls.map((_, at) => open(at, { lockMs: 20_000 })))
+  const producers = await Promise.all(urls.map((_, at) => open(at, { lockMs: 20_000, backoffMs: 0 })))
   const queue = producers[0] as Queue<string>
   await using load = new Load(urls, producers)
 

@@ -66,7 +66,7 @@ it('20,000 jobs with priorities, replacements and results survive restarts and k
   await using stack = new AsyncDisposableStack()
   const urls = cluster.nodes.map(({ httpPort }) => `http://127.0.0.1:${httpPort}`)
   const shared = { timeoutMs: waitMsMax, onError() {} }
-  const settings = { ...shared, partitions: 6, lockMs: 15_000, attempts: 100, keepResultsMs: hourMs }
+  const settings = { ...shared, partitions: 6, lockMs: 15_000, attempts: 100, backoffMs: 0, keepResultsMs: hourMs }
   const producers: Queue<string>[] = []
   // One at each node, so that every fault interrupts an add.
   for (const url of urls) producers.push(await stack.use(connect(url)).queue('jobs', settings))

@@ -42,7 +42,7 @@ export class HandleUsers implements Feature {
   async begin(): Promise<void> {
     const run = this.#run
     await run.createTopic(topic, this.#partitions, {})
-    const settings = { topic, attempts: 1000, lockMs: 1500, idWindowMs: 100, keepResultsMs: hourMs }
+    const settings = { topic, attempts: 1000, backoffMs: 0, lockMs: 1500, idWindowMs: 100, keepResultsMs: hourMs }
     const timing = { everyMs: 1000, skipWhileUnfinishedIn: groupId }
     const setUp = async () => {
       await this.#insist('setup', gateway => queuesOf(gateway).setup(groupId, settings))

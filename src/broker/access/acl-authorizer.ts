@@ -10,6 +10,7 @@ import type { AccessSettings } from '../../config/access-settings.ts'
 import type { SecurityStore } from '../../engine/api/security-store.ts'
 import { type Acl, clusterResource, operations, permissions, resourceTypes } from '../../security/acl.ts'
 import type { AclIndex, AuthorizationRequest } from '../../security/acl-index.ts'
+import { isOwnLetterTopic } from '../../security/own-letter-topics.ts'
 import { type Identity, type OtherNames, userOf } from '../../security/principal.ts'
 import { isAclOf, prefixOf, prefixOfUser } from '../../security/tenants.ts'
 import type { Access, AccessRule, Membership, Resource } from './api-permissions.ts'
@@ -144,6 +145,10 @@ export class AclAuthorizer {
       const isAllowed = resourceType === resourceTypes.CLUSTER && operation === operations.IDEMPOTENT_WRITE
       return { isAllowed, by: 'tenant' }
     }
+    // An ACL for a prefix or for all topics must not reveal the dead jobs of a topic that it does not cover.
+    const hasDeadJobs = resourceType === resourceTypes.TOPIC && isOwnLetterTopic(resourceName)
+    if (hasDeadJobs && (tenant !== undefined || !this.hasSuperName(question)))
+      return { isAllowed: false, by: 'no-matching-acl' }
     if (this.hasSuperName(question)) return { isAllowed: true, by: 'super-user' }
     const found = acls.deciding(question)
     const needsAcl = resourceType === resourceTypes.TOPIC && resourceName === auditTopicName

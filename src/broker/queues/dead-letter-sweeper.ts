@@ -10,7 +10,7 @@ import { newGroups } from '../../engine/api/features.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
-import type { DeletedQueues } from './deleted-queues.ts'
+import type { DeletedQueues } from './deletion/deleted-queues.ts'
 import type { QueueLeaderRouter } from './leader-router.ts'
 
 export interface DeadLetterSweeperDeps {

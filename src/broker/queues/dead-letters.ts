@@ -5,12 +5,14 @@
  *
  * As in Kafka, the broker writes dead letters without a principal. To keep that safe, a group's config can only name a
  * topic that has the required prefix and whose own config allows dead letters. That topic, the group and the job's
- * topic must have the same tenant.
+ * topic must have the same tenant. A queue that names no topic gets one of the broker's, which only super users can read.
  */
 import type { DeadLetterConfig, ShareGroupConfig } from '../../config/group-configs.ts'
+import { ownLetterTopicConfigs, queueMark } from '../../config/queue-defaults.ts'
 import type { StoredSummary } from '../../coordinator/groups/share/queue-store.ts'
 import { endOfFormerEpoch } from '../../engine/api/epoch-end.ts'
 import { canWait } from '../../engine/api/faults.ts'
+import { newFeature } from '../../engine/api/features.ts'
 import type { Done } from '../../engine/api/refusals.ts'
 import type { AppendOutcome, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
@@ -29,7 +31,7 @@ export interface DeadLetterDeps {
   readonly clock: Clock
   /** Appends at the partition's leader, which may be another node. */
   append(topic: Topic, partition: PartitionStore, records: readonly RecordDraft[]): Promise<AppendOutcome>
-  createTopic(name: string, configs: Readonly<Record<string, string>>): Promise<Done>
+  createTopic(name: string, configs: Readonly<Record<string, string>>, partitions?: number): Promise<Done>
   report(what: string): void
   fail(error: unknown): void
 }
@@ -44,6 +46,8 @@ interface Source {
   readonly errors: JobErrors
   readonly config: ShareGroupConfig
   readonly isRetired: boolean
+  readonly isKept: boolean
+  keepsLettersIn(topic: Topic): boolean
   settle(): void
 }
 
@@ -70,6 +74,8 @@ const causeTexts: Record<DeadCause, string> = {
   rejected: 'Offset rejected by client.',
   deliveryLimit: 'Offset delivery count exceeded the threshold.',
 }
+
+const ownLetters = newFeature('The dead jobs of queues without a dead-letter topic')
 
 const lettersPerBatch = 500
 const batchBytesMax = 256 << 10
@@ -126,19 +132,22 @@ export class DeadLetterWriter {
   async #writeBatch(): Promise<string | null> {
     const { groupId, core, partition, config, errors } = this.#source
     const crossing = this.#deps.storage.security.state.tenants.whyNoDeadLettersFrom(groupId, this.#topicName)
-    if (crossing !== null) {
+    if (crossing !== null && config.deadLetters?.isOwn !== true) {
       if (config.deadLetters !== null) return crossing
       // No config could make these letters writable, so removing it ends their wait. The jobs still count as dead.
       this.#finish(core.deadLetters(lettersPerBatch).map(({ offset }) => offset))
       return null
     }
     if (config.deadLetters === null) return 'The group has no errors.deadletterqueue.topic.name.'
-    const target = await this.#target(config.deadLetters)
+    const target = await (config.deadLetters.isOwn
+      ? this.#ownTarget(config.deadLetters)
+      : this.#target(config.deadLetters))
     if (typeof target === 'string') return target
     const letterBytesMax = Math.min(target.settings.maxMessageBytes, target.settings.segmentBytes) - batchHeaderBytes
     const drafts: RecordDraft[] = []
     const offsets: number[] = []
     let bytes = 0
+    let tooLarge: string | null = null
     for (const letter of core.deadLetters(lettersPerBatch)) {
       const record = config.deadLetters.copiesRecord ? await this.#original(letter) : null
       if (typeof record === 'string') return `The record at offset ${letter.offset} cannot be read: ${record}.`
@@ -146,17 +155,19 @@ export class DeadLetterWriter {
       const fitting = (draft: RecordDraft) => (bytesOf(draft) > letterBytesMax ? null : draft)
       // If the copied record is too large, omit the error, or else the content. The dead letter still identifies the
       // record, which is all that a retry needs while the record exists.
-      const draft =
-        fitting(this.#draft(letter, record, error)) ??
-        fitting(this.#draft(letter, record, null)) ??
-        fitting(this.#draft(letter, null, error)) ??
-        this.#draft(letter, null, null)
+      const whole = fitting(this.#draft(letter, record, error)) ?? fitting(this.#draft(letter, record, null))
+      // A letter that is kept outlasts the record, so the job stays unfinished until its content fits.
+      if (whole === null && record !== null && this.#source.isKept && this.#source.keepsLettersIn(target)) {
+        tooLarge = `The job at offset ${letter.offset} needs a larger max.message.bytes of ${target.name}.`
+        continue
+      }
+      const draft = whole ?? fitting(this.#draft(letter, null, error)) ?? this.#draft(letter, null, null)
       bytes += bytesOf(draft)
       if (drafts.length > 0 && bytes > Math.min(letterBytesMax, batchBytesMax)) break
       drafts.push(draft)
       offsets.push(letter.offset)
     }
-    if (drafts.length === 0 || this.#source.isRetired) return null
+    if (drafts.length === 0 || this.#source.isRetired) return tooLarge
     const targetPartition = target.partitions[partition.index % target.partitions.length] as PartitionStore
     const outcome = await this.#deps.append(target, targetPartition, drafts)
     if (outcome.error !== 'NONE') return `${target.name} refused them with ${outcome.error}: ${outcome.message}`
@@ -176,6 +187,19 @@ export class DeadLetterWriter {
       if (record !== 'late' || attempt === lateAttemptsMax) return record
       await sleep(this.#deps.clock, lateAgainMs)
     }
+  }
+
+  /** Creates the topic at the first dead job, so that a queue without one costs no partition. */
+  async #ownTarget({ topic: name }: DeadLetterConfig): Promise<Topic | string> {
+    const { storage, createTopic } = this.#deps
+    const isMissing = storage.topicByName(name) === undefined
+    const created = isMissing
+      ? ((await storage.features.requireLevel(ownLetters)) ?? (await createTopic(name, ownLetterTopicConfigs, 1)))
+      : null
+    const topic = storage.topicByName(name)
+    if (topic === undefined)
+      return created === null || created.error === 'NONE' ? `There is no topic ${name}.` : created.message
+    return topic.settings.queueHolds.letters ? topic : `The topic ${name} lacks ${queueMark}=dead-jobs.`
   }
 
   /** Returns the dead-letter topic, creating it if allowed, or the reason why it cannot be used. */

@@ -58,7 +58,7 @@ test('a queue is listed and its jobs are counted as soon as it is set up, before
 
 test("a failed job's error is shown in the list of dead jobs, even after a leader change", async () => {
   await using world = await QueueWorld.start({ nodes: 2 })
-  await setUp(world, { attempts: 2, lockMs: 1000, deadLetters: letters })
+  await setUp(world, { attempts: 2, backoffMs: 0, lockMs: 1000, deadLetters: letters })
   world.cluster.lead(topic, 0, 2)
   await world.add(['hangs', 'large', 'silent'])
   const [hangs, large, silent] = await world.take()

@@ -30,7 +30,7 @@ async function listed(world: QueueWorld, state: BodyOf<'jobs'>['state'], limit =
 const key = Buffer.from('k')
 
 test('a high-priority job is delivered before a backlog, also on each kind of redelivery', async () => {
-  await using world = await start({ lockMs: 1000, deadLetters: 'dlq.jobs' }, { nodes: 2 })
+  await using world = await start({ backoffMs: 0, lockMs: 1000, deadLetters: 'dlq.jobs' }, { nodes: 2 })
   for (let i = 0; i < 9; i++) await world.add(numbered(1000, i * 1000))
   await add(world, { low: { priority: -1 }, high: { priority: 1 }, top: { priority: 10, delayMs: 50 } })
   const next = async () => {

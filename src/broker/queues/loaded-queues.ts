@@ -33,7 +33,7 @@ import { handOverApi, jobControls } from './messages.ts'
 import { QueueCounters, QueueDriver, type QueueHost } from './queue-driver.ts'
 import { listedQueuesMax, memoryFullText, type QueueHealth } from './queue-health.ts'
 import { memoryStateOf, searchMsMax } from './queue-takes.ts'
-import { ExpiredJobs } from './retention.ts'
+import { ExpiredJobs, HeldBytes } from './retention.ts'
 import { QueueStateBatcher } from './state-batcher.ts'
 
 export interface LoadedQueuesDeps extends DeadLetterDeps, Pick<QueueHost, 'permit' | 'readLetter'> {
@@ -88,6 +88,7 @@ const memoryReserved = failure('KAFKA_STORAGE_ERROR', 'The leader keeps its memo
 
 export class LoadedQueues {
   readonly lostJobListeners: QueueHost['reportLostJobs'][] = []
+  readonly held: HeldBytes
   readonly #lifetime: ServiceLifetime
   readonly #deps: LoadedQueuesDeps
   readonly #host: QueueHost
@@ -109,6 +110,7 @@ export class LoadedQueues {
   constructor(deps: LoadedQueuesDeps) {
     const { storage, store, clock, compute, fail } = deps
     this.#deps = deps
+    this.held = new HeldBytes(storage)
     this.#lifetime = new ServiceLifetime(clock)
     this.#host = {
       ...deps,
@@ -167,6 +169,7 @@ export class LoadedQueues {
     return {
       isMemoryFull: this.#isMemoryFull,
       hasRefusedIds: this.#deps.hasRefusedIds?.() ?? false,
+      holding: this.held.large(),
       stuckLetters: stuck.reduce((sum, { core }) => sum + core.summary(0).deadLettersPending, 0),
       expiring: this.#host.expired
         .recent(this.#deps.clock.monotonicMs())

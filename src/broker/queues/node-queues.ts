@@ -16,7 +16,8 @@ import { internalHandler } from '../request/handler.ts'
 import type { TakenRecord } from './api.ts'
 import { QueueCalendarFollower } from './calendar-follower.ts'
 import { DeadLetterSweeper } from './dead-letter-sweeper.ts'
-import { DeletedQueues } from './deleted-queues.ts'
+import { ActiveWorkers } from './deletion/active-workers.ts'
+import { DeletedQueues } from './deletion/deleted-queues.ts'
 import { JobControls } from './job-controls.ts'
 import { byLeader, QueueLeaderRouter } from './leader-router.ts'
 import { LoadedQueues, type LoadedQueuesDeps } from './loaded-queues.ts'
@@ -24,7 +25,6 @@ import { handOverApi, itemsMax, leaderFailed, learnConfigsApi, readLetterApi, wi
 import { queueHealthApi } from './queue-health.ts'
 import { searchMsMax } from './queue-takes.ts'
 import { GatewayQueueDelivery } from './receipt-delivery.ts'
-import { holdForQueues } from './retention.ts'
 import type { LeaderQueues } from './share/share-delivery.ts'
 import { ShareSessions } from './share/share-sessions.ts'
 import { ShareFetchDelivery } from './share-fetch-delivery.ts'
@@ -111,7 +111,6 @@ export class QueueSubsystem implements Subsystem {
         return response?.errorCode === 0 ? response : null
       },
     })
-    storage.holds.retention.set('queues', holdForQueues(store))
     const failed = (error: unknown) => refusalUnlessFatal(error, 'queues', deps)
     this.controls = new JobControls(this.loaded, clock, failed)
     this.share = new ShareFetchDelivery(this.loaded, clock)
@@ -127,7 +126,13 @@ export class QueueSubsystem implements Subsystem {
       },
     })
     this.receipts = new GatewayQueueDelivery(this.loaded, clock)
+    const workers = new ActiveWorkers({
+      ...deps,
+      queues: this.loaded,
+      isWaiting: groupId => this.#longPolls.values().some(pools => (pools.get(groupId)?.size ?? 0) > 0),
+    })
     this.handlers = [
+      workers.handler,
       ...this.receipts.handlers,
       ...this.controls.handlers,
       internalHandler(queueHealthApi, () => ({ ...ok, ...this.loaded.health() })),
@@ -154,7 +159,7 @@ export class QueueSubsystem implements Subsystem {
       failed,
     }
     const fail = (error: unknown) => this.#report(error)
-    const deleted = new DeletedQueues({ ...deps, fail })
+    const deleted = new DeletedQueues({ ...deps, fail, hasWorkers: groupId => workers.exist(groupId) })
     this.#deadLetterSweeper = new DeadLetterSweeper({ ...this.service, coordinated: store.local, deleted, fail })
     const unfollow = clock.calendar?.follow(
       new QueueCalendarFollower({

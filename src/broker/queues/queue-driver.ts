@@ -20,7 +20,7 @@ import { JobErrors } from './job-errors.ts'
 import { QueueReader } from './queue-reader.ts'
 import { memoryStateOf, QueueTakes, type QueueTakesHost } from './queue-takes.ts'
 import { QueueWrites, type QueueWritesHost } from './queue-writes.ts'
-import { expiresByTime, keptDelayMsMax, outlasts } from './retention.ts'
+import { expiresByTime, isKeptFor, keptDelayMsMax, outlasts } from './retention.ts'
 import { RevivedJobs, type RevivedJobsDeps } from './revived-jobs.ts'
 import { StoredWindow } from './stored-window.ts'
 
@@ -133,6 +133,22 @@ export class QueueDriver {
     return this.#isRetired
   }
 
+  /** Whether retention by time waits for this queue's unfinished jobs. */
+  get isKept(): boolean {
+    const settings = this.#host.storage.topicById(this.partition.topicId)?.settings ?? this.#settings
+    return this.#isOfKafka ? settings.keptFor.includes(this.groupId) : isKeptFor(settings, this.groupId)
+  }
+
+  /** Whether retention by time waits for this queue's letters in that topic. */
+  keepsLettersIn({ settings }: Topic): boolean {
+    return settings.queueHolds.letters && !this.#isOfKafka
+  }
+
+  /** Whether the group has Kafka's defaults. */
+  get #isOfKafka(): boolean {
+    return this.starter === 'kafka' && !this.#host.storage.groupConfigs.isQueue(this.groupId)
+  }
+
   /** Whether a lack of memory for queues keeps this queue from reading more jobs from its partition. */
   get isMemoryFull(): boolean {
     return this.core.lacksMemory(this.reader.end)
@@ -154,8 +170,9 @@ export class QueueDriver {
     const letterTopicId = this.core.revived.at(offset)?.letterTopicId as TopicId | undefined
     const settings = storage.topicById(letterTopicId ?? this.partition.topicId)?.settings
     if (settings === undefined || !expiresByTime(settings) || this.core.stateOf(offset) !== 'locked') return null
-    const isKept = letterTopicId === undefined && settings.keptFor.includes(this.groupId)
-    if (isKept && offset >= this.partition.logStartOffset && delayMs <= keptDelayMsMax) return null
+    const isKept = letterTopicId === undefined ? this.isKept : settings.queueHolds.letters && !this.#isOfKafka
+    const exists = letterTopicId !== undefined || offset >= this.partition.logStartOffset
+    if (isKept && exists && delayMs <= keptDelayMsMax) return null
     const record = await this.reader.record(offset)
     if (typeof record === 'string') return 'KAFKA_STORAGE_ERROR'
     if (record === null) return 'POLICY_VIOLATION'

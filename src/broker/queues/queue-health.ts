@@ -1,7 +1,8 @@
 /**
  * Turns problems of the queues that a node leads (full memory, unwritable dead letters, expired jobs, refused
- * ids) into notes in the cluster's health report. Only the partition leader knows these problems.
+ * ids, held records) into notes in the cluster's health report. Only the partition leader knows these problems.
  */
+import { bytesText } from '../../base/bytes-text.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { type ClusterNote, nodesText } from '../../engine/api/cluster-findings.ts'
 import { nodeApi } from '../../engine/api/peer-api.ts'
@@ -23,6 +24,8 @@ export const queueHealthApi = nodeApi(
     stuck: array(struct({ groupId: string, topic: string, partition: int32, problem: string })),
     expiring: tagged(0, 0, array(struct({ groupId: string, topic: string })), []),
     hasRefusedIds: tagged(1, 0, bool, false),
+    /** `groupId` is empty if the topic waits for no particular queue. */
+    holding: tagged(2, 0, array(struct({ groupId: string, topic: string, bytes: int64 })), []),
   },
 )
 
@@ -40,7 +43,9 @@ export const memoryFullText =
 export function queueHealthNotes(
   byNode: ReadonlyMap<NodeId, QueueHealth>,
   mayName: (queue: QueueHealth['expiring'][number]) => boolean,
-): (ClusterNote & { readonly code: 'DEAD_LETTERS_STUCK' | 'QUEUE_MEMORY_FULL' | 'JOBS_EXPIRING' | 'JOB_IDS_FULL' })[] {
+): (ClusterNote & {
+  readonly code: 'DEAD_LETTERS_STUCK' | 'QUEUE_MEMORY_FULL' | 'JOBS_EXPIRING' | 'JOB_IDS_FULL' | 'QUEUE_HOLDS_DISK'
+})[] {
   const notes: ReturnType<typeof queueHealthNotes> = []
   const all = [...byNode.values()]
   const letters = all.reduce((sum, { stuckLetters }) => sum + stuckLetters, 0)
@@ -72,6 +77,14 @@ export function queueHealthNotes(
     const example = first === undefined ? '' : `, such as those of group ${first.groupId} on ${first.topic}`
     const message = `unfinished jobs were deleted from their topic in the last hour${example}. Add workers, raise the topic's retention, or set keepUnfinished; 'tidelog queue ls' counts the expired jobs`
     notes.push({ code: 'JOBS_EXPIRING', message })
+  }
+  const holding = all.flatMap(health => health.holding).sort((a, b) => b.bytes - a.bytes)
+  if (holding.length > 0) {
+    const first = holding.find(mayName)
+    const whose = first?.groupId ? ` for group ${first.groupId}` : ''
+    const example = first === undefined ? '' : `: ${first.topic} keeps ${bytesText(first.bytes)}${whose}`
+    const message = `unfinished or dead jobs keep more than a tenth of a disk beyond their retention${example}. Run, cancel, retry or discard the oldest jobs; 'tidelog queue ls' counts them`
+    notes.push({ code: 'QUEUE_HOLDS_DISK', message })
   }
   return notes
 }

@@ -36,7 +36,7 @@ import {
 } from './messages.ts'
 import { QueueDriver } from './queue-driver.ts'
 import { type LockedRecords, searchMsMax } from './queue-takes.ts'
-import { expiresByTime } from './retention.ts'
+import { expiresByTime, isKeptFor } from './retention.ts'
 import { untilCalled } from './waits.ts'
 
 type Request<A extends { readonly request: unknown }> = Body<A['request']>
@@ -336,7 +336,8 @@ export class GatewayQueueDelivery {
 
   async #holdsLog(groupId: string, partition: PartitionStore, start: number, lookups: LookupBudget): Promise<boolean> {
     const settings = this.#queues.settingsOf(partition)
-    if (settings?.keptFor.includes(groupId) !== true || !expiresByTime(settings)) return false
+    if (settings === undefined || !expiresByTime(settings)) return false
+    if (!(this.#queues.find(groupId, partition)?.isKept ?? isKeptFor(settings, groupId))) return false
     return start < partition.highWatermark && (await this.#ageOf(partition, start, lookups)) > settings.retentionMs
   }
 

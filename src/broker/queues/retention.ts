@@ -1,12 +1,17 @@
 /** What retention means for queues (decision 81): what it must keep, which delays fit, and which jobs it has deleted. */
+import type { TopicId } from '../../base/ids.ts'
+import { holdsJobsOf, queueMark } from '../../config/queue-defaults.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
-import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
-import type { Hold } from '../../engine/api/holds.ts'
+import { canWait } from '../../engine/api/faults.ts'
+import type { HeldTopic } from '../../engine/api/holds.ts'
+import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import { listedQueuesMax, type QueueHealth } from './queue-health.ts'
 
 export const keptDelayMsMax = 366 * 86_400_000
 /** How long expired jobs stay in the health notes. */
 const notedMs = 3_600_000
+const largeShareOfDisk = 0.1
+const markAttemptsMax = 5
 
 export const delayAdvice =
   'Use a shorter delay, or raise retention.ms. With keepUnfinished (tidelog.retention.share.groups), delays go up to 366 days.'
@@ -18,18 +23,57 @@ export function outlasts(settings: TopicSettings, isKept: boolean, ageMs: number
   return !expiresByTime(settings) || ageMs + delayMs < settings.retentionMs || (isKept && delayMs <= keptDelayMsMax)
 }
 
-/**
- * Asks the groups' coordinators, so that no queue has to be loaded. A group without state has finished nothing, and one
- * whose coordinator is silent may have finished nothing.
- */
-export function holdForQueues(store: QueueStore): Hold {
-  return async ({ id, settings }) => {
-    const asking = settings.keptFor.map(async groupId => {
-      const { queues } = await store.summaries(groupId)
-      return new Map(queues.filter(({ topicId }) => topicId === id).map(({ partition, start }) => [partition, start]))
-    })
-    const starts = await Promise.all(asking)
-    return ({ index }) => Math.min(...starts.map(ofGroup => ofGroup.get(index) ?? 0))
+/** Whether retention by time waits for this group, or without one for any. */
+export function isKeptFor({ keptFor, queueHolds }: TopicSettings, groupId?: string): boolean {
+  return (groupId === undefined ? keptFor.length > 0 : keptFor.includes(groupId)) || holdsJobsOf(queueHolds, groupId)
+}
+
+/** Tries to change a topic's `tidelog.queue`, if it is `from`. */
+export async function markTopic(storage: Storage, id: TopicId, from: string | undefined, to: string): Promise<void> {
+  for (let attempt = 0; attempt < markAttemptsMax; attempt++) {
+    const topic = storage.topicById(id)
+    if (topic === undefined || topic.configs.get(queueMark) !== from) return
+    const marking = storage.configureTopic(id, topic.version, new Map(topic.configs).set(queueMark, to))
+    const outcome = await marking.catch(error => (canWait(error) ? null : Promise.reject(error)))
+    if (outcome !== 'STALE') return
+  }
+}
+
+interface HeldPartition {
+  readonly groupId: string
+  readonly bytes: number
+  readonly settings: TopicSettings
+}
+
+/** The bytes that retention would have deleted but for queues, in the partitions that this node leads. */
+export class HeldBytes {
+  readonly #storage: Storage
+  readonly #partitions = new Map<PartitionStore, HeldPartition>()
+  #diskBytes = Number.POSITIVE_INFINITY
+
+  constructor(storage: Storage) {
+    this.#storage = storage
+  }
+
+  /** Call it at each retention check. */
+  async note({ settings }: HeldTopic, partition: PartitionStore, groupId: string, bytes: number): Promise<void> {
+    this.#partitions.delete(partition)
+    if (bytes === 0) return
+    this.#partitions.set(partition, { groupId, bytes, settings })
+    const [disk] = await this.#storage.logDirs()
+    if (disk !== undefined && disk.totalBytes > 0) this.#diskBytes = disk.totalBytes
+  }
+
+  /** The topics that keep much of the disk, largest first. */
+  large(): QueueHealth['holding'] {
+    const topics = new Map<string, QueueHealth['holding'][number]>()
+    for (const [partition, { groupId, bytes, settings }] of this.#partitions) {
+      const topic = this.#storage.topicById(partition.topicId)
+      if (topic?.settings !== settings || partition.leader !== this.#storage.nodeId) this.#partitions.delete(partition)
+      else topics.set(topic.name, { groupId, topic: topic.name, bytes: bytes + (topics.get(topic.name)?.bytes ?? 0) })
+    }
+    const large = [...topics.values()].filter(({ bytes }) => bytes >= this.#diskBytes * largeShareOfDisk)
+    return large.sort((a, b) => b.bytes - a.bytes).slice(0, listedQueuesMax)
   }
 }
 

@@ -50,7 +50,7 @@ export async function removeGroups(
     const what = groups.length === 1 ? `${noun} ${groups[0]}` : `${noun}s ${groups.join(', ')}`
     if (queues.length > 0)
       note(
-        'a worker that still runs starts its queue anew, and gets finished records again; the group configs stay until they expire',
+        'dead jobs are deleted too, unless deadLetters names their topic; a queue that is opened again gets finished jobs again, and the group configs stay until they expire',
       )
     await noteLeftovers(cluster, queues, lost)
     if (flags.yes !== true)

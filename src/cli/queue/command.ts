@@ -76,7 +76,7 @@ export function define(program: Command): void {
     .addOption(new Option('--job <JOB>', 'only this job, as TOPIC:ID or TOPIC/PARTITION/OFFSET').argParser(jobIn))
     .addHelpText('after', retryHelp)
     .action(async (id, flags) => (await import('./retry.ts')).retryQueue(id, flags))
-  subcommand('discard <GROUP>', 'Give up the dead jobs of a queue for good. Their letters stay in their topic.')
+  subcommand('discard <GROUP>', 'Give up the dead jobs of a queue for good.')
     .addOption(new Option('--job <JOB>', 'only this job, as TOPIC:ID or TOPIC/PARTITION/OFFSET').argParser(jobIn))
     .addOption(
       new Option('--older-than <DURATION>', 'only those that died so long ago')
@@ -94,7 +94,7 @@ export function define(program: Command): void {
   withSeekOptions(subcommand('reset <GROUP>', 'Reset the start offsets of a queue.'), 'all that the queue has used')
     .addHelpText('after', resetHelp)
     .action(async (id, flags) => (await import('../group/seek.ts')).seekGroup(id, flags, 'queue'))
-  subcommand('rm <GROUP...>', 'Delete queues. Their topics stay.')
+  subcommand('rm <GROUP...>', 'Delete queues with their dead jobs. Their topics stay.')
     .addOption(yesOption())
     .action(async (ids, flags) => (await import('../group/remove.ts')).removeGroups(ids, flags, 'queue'))
 }

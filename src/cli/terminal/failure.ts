@@ -139,7 +139,7 @@ const sentences: Readonly<Record<string, string>> = {
   COORDINATOR_NOT_AVAILABLE: 'the group has no coordinator now',
   NOT_COORDINATOR: 'the broker does not coordinate the group',
   GROUP_ID_NOT_FOUND: 'the group does not exist',
-  NON_EMPTY_GROUP: 'the group has members',
+  NON_EMPTY_GROUP: 'the group has members or active workers',
   REQUEST_TIMED_OUT: 'the request timed out',
   OFFSET_OUT_OF_RANGE: 'the offset is not in the partition',
   MESSAGE_TOO_LARGE: 'the batch is larger than the broker accepts',
@@ -152,7 +152,7 @@ const clusterHealth = "'tidelog cluster health' says more"
 /** Advice for the Kafka errors that users meet most often. */
 const advice: Readonly<Record<string, string>> = {
   TOPIC_ALREADY_EXISTS: 'choose another name, or add --if-not-exists',
-  NON_EMPTY_GROUP: 'stop its members first',
+  NON_EMPTY_GROUP: 'stop them first',
   UNKNOWN_MEMBER_ID: 'the group has members; stop them first',
   KAFKA_STORAGE_ERROR: 'the broker’s disk is full or broken; see its log',
   NOT_ENOUGH_REPLICAS: clusterHealth,

@@ -58,7 +58,7 @@ export interface QueueSettings {
   readonly partitions?: number
   /** How many times a job is delivered before it is given up as dead: `share.delivery.count.limit`, 5 by default. */
   readonly attempts?: number
-  /** The wait before the second attempt, which doubles with each further one. 0 by default. */
+  /** The wait before the second attempt, which doubles with each further one. A second by default. */
   readonly backoffMs?: number
   /** The longest wait between attempts. 15 minutes by default. */
   readonly backoffMsMax?: number
@@ -78,13 +78,19 @@ export interface QueueSettings {
    * created the group.
    */
   readonly isolation?: 'read_committed' | 'read_uncommitted'
-  /** The topic that receives dead jobs. Its name starts with `dlq.`, and it is created if necessary. */
-  readonly deadLetters?: string
+  /**
+   * The topic that receives dead jobs. Its name starts with `dlq.`, and it is created if necessary. By default the broker
+   * keeps them in a topic of its own. With `false`, they are only counted.
+   */
+  readonly deadLetters?: string | false
   /** How long the topic remembers the id of a job. An hour by default. */
   readonly idWindowMs?: number
-  /** The topic's `retention.ms`: seven days by default, -1 for no limit. It also deletes unfinished jobs. */
+  /** The topic's `retention.ms`: -1 for no limit. If you give it, it also deletes unfinished jobs. */
   readonly retentionMs?: number
-  /** Makes retention by time wait for the group's unfinished jobs, and allows delays of up to a year. */
+  /**
+   * Makes retention by time wait for the group's unfinished jobs, and allows delays of up to a year. That is the default
+   * if `queue()` has created the topic, and it has no retention of its own.
+   */
   readonly keepUnfinished?: boolean
   /** The most deliveries in `ratePerMs`, for all workers of the group together. 0 removes the limit. */
   readonly rateMax?: number

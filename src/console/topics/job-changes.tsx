@@ -162,7 +162,7 @@ export function DiscardDialog({ queue, job, onClose }: QueueDialogProps & { read
   return (
     <ConfirmDialog title={title} action="Discard" onSubmit={discard} onClose={onClose}>
       {job !== 'all' && <JobFacts job={job} />}
-      <p>A discarded job can no longer be retried. Its letter stays in the dead-letter topic.</p>
+      <p>A discarded job can no longer be retried. Its letter expires with the dead-letter topic's retention.</p>
     </ConfirmDialog>
   )
 }

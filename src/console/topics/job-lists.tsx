@@ -128,11 +128,17 @@ export function DeadTab({ group }: Shown) {
     <>
       <div class="toolbar">
         <span class="muted">
-          Dead jobs that can be retried. They are stored in{' '}
-          <a href={href(['topics', deadLetterTopic])}>
-            <Text value={deadLetterTopic} />
-          </a>
-          .
+          Dead jobs that can be retried.
+          {may.seeLetters && (
+            <>
+              {' '}
+              They are stored in{' '}
+              <a href={href(['topics', deadLetterTopic])}>
+                <Text value={deadLetterTopic} />
+              </a>
+              .
+            </>
+          )}
         </span>
         {may.read && (
           <span class="push chips">
@@ -155,7 +161,14 @@ export function DeadTab({ group }: Shown) {
             keyOf={({ letter }) => placeKey(letter)}
             facts={job => [
               ['Job', <RecordLink key="job" topic={job.topic} at={job} />],
-              ['Letter', <RecordLink key="letter" topic={deadLetterTopic} at={job.letter} />],
+              [
+                'Letter',
+                may.seeLetters ? (
+                  <RecordLink key="letter" topic={deadLetterTopic} at={job.letter} />
+                ) : (
+                  'kept by the broker'
+                ),
+              ],
               [
                 'Died',
                 `${dateTime(job.diedAtMs)}${job.deliveries === null ? '' : `, after ${plural(job.deliveries, 'attempt')}`}`,

@@ -61,7 +61,7 @@ const groupSettings: readonly Setting[] = [
     label: 'Dead letters',
     config: 'errors.deadletterqueue.topic.name',
     option: 'deadLetters',
-    as: name => name || 'none',
+    as: (name, isSet) => name || (isSet ? 'none' : 'kept by the broker, if a program has opened the queue'),
   },
 ]
 
@@ -71,7 +71,7 @@ const topicSettings: readonly Setting[] = [
     label: 'Retention waits for',
     config: 'tidelog.retention.share.groups',
     option: 'keepUnfinished',
-    as: groups => groups.replaceAll(',', ', ') || 'no queue',
+    as: groups => groups.replaceAll(',', ', ') || 'its queues, if it was created as one and has the default retention',
   },
   { label: 'Size per partition', config: 'retention.bytes', as: limit(bytes) },
   { label: 'Job ids are kept', config: 'tidelog.id.window.ms', option: 'idWindowMs', as: asDuration },

@@ -93,6 +93,7 @@ export interface ClusterNote {
     | 'DEAD_LETTERS_STUCK'
     | 'QUEUE_MEMORY_FULL'
     | 'JOBS_EXPIRING'
+    | 'QUEUE_HOLDS_DISK'
     | 'JOB_IDS_FULL'
     | 'SCHEDULES_STUCK'
     | 'AUDIT_TOPIC_BEHIND'

@@ -4,9 +4,11 @@
  */
 
 import { jobs, keyConcurrency } from '../../base/feature-levels.ts'
+import type { TopicId } from '../../base/ids.ts'
 import { isNewInKafka44 } from '../../cluster/commands.ts'
 import { type GroupConfigRecord, StoredGroupConfigs } from '../../cluster/group-configs.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
+import { queueMark } from '../../config/queue-defaults.ts'
 import { type Feature, type Features, type LevelRefusal, newConfigs, newGroups } from './features.ts'
 import type { MetadataStore } from './metadata-store.ts'
 
@@ -17,6 +19,8 @@ type Configs = ReadonlyMap<string, string>
  * snapshot contains them.
  */
 export const configuredGroupsMax = 10_000
+/** The same, including the queues that have only their mark. */
+const markedGroupsMax = 200_000
 const groupIdCharsMax = 1000
 /** The maximum number of attempts for a change that conflicts with concurrent changes. */
 const attemptsMax = 100
@@ -57,9 +61,15 @@ export interface MarkedConfigs extends GroupConfigRecord {
   readonly deletedMs: number
 }
 
-/** Implemented by `broker/queues/deleted-queues.ts`. */
+/** Implemented by `broker/queues/deletion/deleted-queues.ts`. */
 export interface DeletedQueueHooks {
-  /** Called when a share group, or its last queue, has been deleted. Never rejects. */
+  /** Runs `remove`, which deletes a share group with queues on these topics, unless the group has active workers. */
+  delete<T extends { readonly error: string }>(
+    groupId: string,
+    topicIds: readonly TopicId[],
+    remove: () => Promise<T>,
+  ): Promise<T | { readonly error: 'NON_EMPTY_GROUP' | 'COORDINATOR_NOT_AVAILABLE' }>
+  /** Called when a share group's last queue has been deleted. Never rejects. */
   note(groupId: string): Promise<void>
   /** Frees the configs of the queues that were deleted first. Returns false if their coordinators do not respond. */
   makeRoom(): Promise<boolean>
@@ -82,9 +92,26 @@ export class GroupConfigStore {
     return this.#stored.of(groupId).configs
   }
 
-  /** The groups that have overrides. */
-  groupIds(): string[] {
-    return [...this.#stored.records.keys()]
+  /** The groups that have overrides. `withQueues` adds the queues that have none. */
+  groupIds(withQueues = false): string[] {
+    return [...this.#stored.records.keys()].filter(groupId => withQueues || this.isConfigured(groupId))
+  }
+
+  /** Whether a client has set one of the group's configs. */
+  isConfigured(groupId: string): boolean {
+    return this.overrides(groupId)
+      .keys()
+      .some(name => !isMark(name))
+  }
+
+  /** Whether the group was opened as a queue, and so has the defaults of queues. */
+  isQueue(groupId: string): boolean {
+    return this.overrides(groupId).has(queueMark)
+  }
+
+  /** Whether a client has deleted the queue, and none has opened it since. */
+  isDeletedQueue(groupId: string): boolean {
+    return this.overrides(groupId).get(queueMark) === 'deleted'
   }
 
   /**
@@ -104,10 +131,11 @@ export class GroupConfigStore {
         continue
       }
       const { version, configs: stored } = this.#stored.of(groupId)
-      const before = withoutMark(stored)
+      const before: Configs = new Map([...stored].filter(([name]) => !isMark(name)))
       const after = apply(before)
       if ('error' in after) return after
-      if (stored.size === after.size && [...stored].every(([name, value]) => after.get(name) === value)) return null
+      const next = withMarksOf(stored, after)
+      if (areEqual(stored, next)) return null
       const feature = featureOf(after)
       const refusal =
         (before.size === 0 ? this.#whyNoNewGroup(groupId) : null) ??
@@ -119,7 +147,7 @@ export class GroupConfigStore {
         if (await this.deletedQueues?.makeRoom()) continue
         return noRoomYet
       }
-      const outcome = await this.#replace(groupId, version, after)
+      const outcome = await this.#replace(groupId, version, next)
       if (outcome === null) return undecided
       if (outcome.ok) {
         onChanged?.(before, after)
@@ -129,15 +157,34 @@ export class GroupConfigStore {
     return { error: 'REQUEST_TIMED_OUT', message: "The group's configs were changed concurrently; try again." }
   }
 
-  /** Marks a group's configs, if it has any, as those of a deleted queue. Null, or any change, removes the mark. */
-  async mark(groupId: string, deletedMs: number | null): Promise<void> {
+  /** Marks a group's configs, if it has any, as those of a deleted queue. With `endsWorkers`, no take starts it anew. */
+  markDeleted(groupId: string, deletedMs: number, endsWorkers: boolean): Promise<GroupConfigRefusal | null> {
+    return this.#mark(groupId, configs => {
+      if (configs.size === 0) return configs
+      const after = new Map(configs).set(deletedMark, String(deletedMs))
+      return endsWorkers && configs.has(queueMark) ? after.set(queueMark, 'deleted') : after
+    })
+  }
+
+  /** Undoes `markDeleted`. With `isQueue`, the group also gets the defaults of queues. */
+  markOpen(groupId: string, isQueue: boolean): Promise<GroupConfigRefusal | null> {
+    return this.#mark(groupId, configs => (isQueue ? reopened(configs).set(queueMark, 'true') : reopened(configs)))
+  }
+
+  async #mark(groupId: string, apply: (before: Configs) => Configs): Promise<GroupConfigRefusal | null> {
     for (let attempt = 0; attempt < catchUpMissesMax; attempt++) {
-      if (!(await this.#metadata.catchUp())) continue
+      const isCurrent = await this.#metadata.catchUp()
       const { version, configs } = this.#stored.of(groupId)
-      if (deletedMs === null ? !configs.has(deletedMark) : configs.size === 0) return
-      const after = deletedMs === null ? withoutMark(configs) : new Map(configs).set(deletedMark, String(deletedMs))
-      if ((await this.#replace(groupId, version, after))?.ok) return
+      const after = apply(configs)
+      // A queue that is marked already can be opened without a controller.
+      if (areEqual(configs, after)) return null
+      if (!isCurrent) continue
+      if (configs.size === 0 && this.#stored.records.size >= markedGroupsMax) {
+        if (this.marked().length === 0) return tooManyQueues
+        await this.deletedQueues?.makeRoom()
+      } else if ((await this.#replace(groupId, version, after, markedGroupsMax))?.ok) return null
     }
+    return undecided
   }
 
   /** The configs of the queues that were deleted up to that time, oldest first. */
@@ -152,16 +199,23 @@ export class GroupConfigStore {
 
   /** Removes marked configs, or only their mark. Returns false if they have changed since, or the outcome is unknown. */
   async settle({ groupId, version, configs }: MarkedConfigs, how: 'keep' | 'remove'): Promise<boolean> {
-    return (await this.#replace(groupId, version, how === 'keep' ? withoutMark(configs) : new Map()))?.ok === true
+    return (await this.#replace(groupId, version, how === 'keep' ? reopened(configs) : new Map()))?.ok === true
   }
 
-  #replace(groupId: string, version: number, after: Configs): Promise<Outcome | null> {
+  #replace(groupId: string, version: number, after: Configs, max?: number): Promise<Outcome | null> {
     const configs = [...after].map(([name, value]) => ({ name, value }))
-    return this.#metadata.decide({ do: 'configureGroup', groupId, version, configs, groupsMax: configuredGroupsMax })
+    const groupsMax = max ?? configuredGroupsMax + this.#stored.records.size - this.#configuredCount
+    return this.#metadata.decide({ do: 'configureGroup', groupId, version, configs, groupsMax })
   }
 
   get #isFull(): boolean {
-    return this.#stored.records.size >= configuredGroupsMax
+    return this.#configuredCount >= configuredGroupsMax
+  }
+
+  /** Exact only where it matters, because counting takes a scan. */
+  get #configuredCount(): number {
+    const { size } = this.#stored.records
+    return size < configuredGroupsMax ? size : this.groupIds().length
   }
 
   get #stored(): StoredGroupConfigs {
@@ -175,7 +229,22 @@ export class GroupConfigStore {
   }
 }
 
-const withoutMark = (configs: Configs): Configs => new Map([...configs].filter(([name]) => name !== deletedMark))
+const isMark = (name: string) => name === deletedMark || name === queueMark
+
+const areEqual = (a: Configs, b: Configs) => a.size === b.size && [...a].every(([name, value]) => b.get(name) === value)
+
+function reopened(configs: Configs): Map<string, string> {
+  const after = new Map(configs)
+  after.delete(deletedMark)
+  return after.has(queueMark) ? after.set(queueMark, 'true') : after
+}
+
+/** A queue stays one. Configs that are set after its deletion are for a future group, and must not expire. */
+function withMarksOf(stored: Configs, configs: Configs): Configs {
+  if (!stored.has(queueMark)) return configs
+  if (configs.size === 0) return new Map([...stored].filter(([name]) => isMark(name)))
+  return new Map(configs).set(queueMark, 'true')
+}
 
 /**
  * Converts a feature level error to the error of a config change. Avoids UNSUPPORTED_VERSION, because kafka-configs
@@ -194,6 +263,11 @@ const undecided: GroupConfigRefusal = {
 const noRoomYet: GroupConfigRefusal = {
   error: 'REQUEST_TIMED_OUT',
   message: 'The configs of deleted queues must make room first, and their coordinator did not respond; try again.',
+}
+
+const tooManyQueues: GroupConfigRefusal = {
+  error: 'POLICY_VIOLATION',
+  message: `At most ${markedGroupsMax} queues can exist. Delete unused ones.`,
 }
 
 const tooMany: GroupConfigRefusal = {

@@ -27,7 +27,7 @@ export function groupConfigOf({ storage, configs: { given } }: GroupConfigDeps, 
   if (parsed.get(given)?.dynamic !== dynamic) parsed.set(given, { dynamic, byOverrides: new WeakMap() })
   const { byOverrides } = parsed.get(given)!
   const overrides = storage.groupConfigs.overrides(groupId)
-  if (!byOverrides.has(overrides)) byOverrides.set(overrides, groupConfig({ given, dynamic }, overrides))
+  if (!byOverrides.has(overrides)) byOverrides.set(overrides, groupConfig({ given, dynamic }, overrides, groupId))
   return byOverrides.get(overrides)!
 }
 

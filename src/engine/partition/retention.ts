@@ -109,9 +109,9 @@ export class PartitionRetention {
     const start = this.#retainedFrom(rules, nowMs)
     return this.#sealed()
       .filter(({ end }) => end > this.#state.logStartOffset && end <= start)
-      .map(({ end, maxTimestamp, sealedAtMs }) => {
+      .map(({ end, bytes, maxTimestamp, sealedAtMs }) => {
         const expiresMs = (maxTimestamp >= 0 ? maxTimestamp : sealedAtMs) + rules.retentionMs
-        return { end, sinceMs: Math.max(expiresMs, sealedAtMs) }
+        return { end, bytes, sinceMs: Math.max(expiresMs, sealedAtMs) }
       })
   }
 

@@ -14,6 +14,7 @@ export interface Reason {
     | 'DEAD_LETTERS_STUCK'
     | 'QUEUE_MEMORY_FULL'
     | 'JOBS_EXPIRING'
+    | 'QUEUE_HOLDS_DISK'
     | 'JOB_IDS_FULL'
     | ClusterProblem['code']
   readonly message: string

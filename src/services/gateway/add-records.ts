@@ -6,7 +6,7 @@
 
 import type { IdRule } from '../../broker/queues/found-job.ts'
 import { type JobOptions, withJobOptions } from '../../broker/queues/job-options.ts'
-import { delayAdvice, outlasts } from '../../broker/queues/retention.ts'
+import { delayAdvice, isKeptFor, outlasts } from '../../broker/queues/retention.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { delayHeader } from '../../wire/queue-frames.ts'
@@ -200,7 +200,7 @@ function refusalOf(record: AddedRecord, topic: Topic): Refused | null {
     return invalid(`The topic ${name} is compacted, so a record needs a key.`)
   if (delayMs === undefined) return null
   if (!settings.allowsDelays) return invalid(`The topic ${name} has no delays; set tidelog.share.delay.enable=true.`)
-  if (outlasts(settings, settings.keptFor.length > 0, 0, delayMs)) return null
+  if (outlasts(settings, isKeptFor(settings), 0, delayMs)) return null
   return invalid(
     `A delay of ${delayMs} ms outlasts the record; it must be less than retention.ms of ${name}. ${delayAdvice}`,
   )

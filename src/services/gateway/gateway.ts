@@ -99,6 +99,11 @@ export class Gateway {
     return this.#deps.nodeQueues.service
   }
 
+  /** The same caller without ACLs, for what the broker does on its behalf. */
+  unchecked(): Gateway {
+    return new Gateway({ ...this.#deps, access: allowAll }, this.#principal)
+  }
+
   /** For `queuesOf` too. */
   get handles(): JobHandles {
     return this.#deps.handles

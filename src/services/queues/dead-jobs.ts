@@ -4,7 +4,7 @@
  */
 
 import type { Offset } from '../../base/ids.ts'
-import { accessRules, permits, topicRules } from '../../broker/access/api-permissions.ts'
+import { accessRules, allowAll, permits, topicRules } from '../../broker/access/api-permissions.ts'
 import type { AuditEvent } from '../../broker/audit/events.ts'
 import {
   type DescribedQueue,
@@ -23,6 +23,7 @@ import type { RequestContext } from '../../broker/request/context.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import { groupConfigOf } from '../../engine/api/group-configs.ts'
 import { type Done, failureIn, type Refused } from '../../engine/api/refusals.ts'
+import type { Topic } from '../../engine/api/storage.ts'
 import type { BodyOf } from '../../wire/queue-operations.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import { locate } from '../gateway/admin/targets.ts'
@@ -32,7 +33,7 @@ import { done, refusalOf, topicFor } from '../gateway/requests.ts'
 import { findWithLetter, namedJob } from './by-id.ts'
 import { idIn } from './dedup/marks.ts'
 import { letterIdOf } from './handles/queue-handles.ts'
-import { isLetterOf, type Letter, type OneLetter, retryDeadLetters } from './retry.ts'
+import { type DeadLetterRetry, isLetterOf, type Letter, type OneLetter, retryDeadLetters } from './retry.ts'
 
 interface Caller {
   readonly gateway: Gateway
@@ -85,6 +86,8 @@ async function pageOf(
   { limit, resumeAt, onListed, only = () => true, isFree }: DeadPage,
 ): Promise<Done<DeadJobs>> {
   const jobs: DeadJob[] = []
+  const reader = letterReaderOf(gateway, groupId)
+  const rule = reader === gateway ? topicRules.describe : topicRules.read
   const page = (next: string | null) => ({ ...done, deadLetterTopic, jobs, next })
   let reads = 0
   for (const { partition, start, end, mayBeRetriedTo } of ranges.filter(
@@ -94,7 +97,7 @@ async function pageOf(
     while (from < end) {
       if (reads++ === readsMax || jobs.length === limit) return page(`${partition}-${from}`)
       const ask = { topic: deadLetterTopic, partition, from: from as Offset, recordsMax: recordsPerRead }
-      const read = await gateway.read(ask)
+      const read = await reader.read(ask)
       if (read.error !== 'NONE') return { error: read.error, message: read.message }
       if (!isFree)
         gateway.charge(
@@ -110,7 +113,7 @@ async function pageOf(
       for (const letter of read.records) {
         const address = retried?.offsets.has(letter.offset) === true ? null : addressOf(letter)
         if (address === null || !only(address, letter) || !isDead(address)) continue
-        if (!permits(context.deps.access, context.principal, topicRules.describe, address.topic)) continue
+        if (!permits(context.deps.access, context.principal, rule, address.topic)) continue
         const job = jobOf(letter, partition, address)
         jobs.push(job)
         if (onListed?.(job, letter) === false) return page(`${partition}-${letter.offset + 1}`)
@@ -128,7 +131,8 @@ async function unretriedRanges(context: RequestContext, groupId: string) {
   if (refusal !== null) return refusal
   const found = letterTopicOf(context, groupId)
   if (found.error !== 'NONE') return found
-  const { topic } = found
+  const { name, topic } = found
+  if (topic === null) return { ...done, deadLetterTopic: name, topicId: null, ranges: [], isDead: () => false }
   const { queueStore, storage } = context.deps
   const [own, ofRetries] = await Promise.all([
     queueStore.summaries(groupId),
@@ -146,7 +150,10 @@ async function unretriedRanges(context: RequestContext, groupId: string) {
   const retried = new Map(
     ofRetries.queues.filter(({ topicId }) => topicId === topic.id).map(one => [one.partition, one]),
   )
-  const outcome = await locate(context, { topic, target: { to: 'earliest' } })
+  const outcome = await locate(
+    { ...context, deps: { ...context.deps, access: allowAll } },
+    { topic, target: { to: 'earliest' } },
+  )
   if (outcome.error !== 'NONE') return outcome
   const ranges = outcome.located.map(({ partition, start, end }) => ({
     partition,
@@ -158,16 +165,23 @@ async function unretriedRanges(context: RequestContext, groupId: string) {
   return { ...done, deadLetterTopic: topic.name, topicId: topic.id, ranges, isDead }
 }
 
-function letterTopicOf(context: RequestContext, groupId: string) {
-  const name = groupConfigOf(context.deps, groupId).share.deadLetters?.topic
+/** No ACL covers the broker's own topic for dead jobs. A client needs READ on each job's topic instead. */
+export const letterReaderOf = (gateway: Gateway, groupId: string): Gateway =>
+  gateway.queueDeps.configOf(groupId).deadLetters?.isOwn ? gateway.unchecked() : gateway
+
+/** `topic` is null if it is the broker's own, and no job has died yet. */
+function letterTopicOf(context: RequestContext, groupId: string): Done<{ name: string; topic: Topic | null }> {
+  const { topic: name, isOwn } = groupConfigOf(context.deps, groupId).share.deadLetters ?? {}
   if (name === undefined) {
     const message = `The group ${groupId} has no errors.deadletterqueue.topic.name (the option deadLetters), so its dead jobs are only counted.`
     return { error: 'INVALID_CONFIG', message } as const
   }
+  if (isOwn) return { ...done, name, topic: context.deps.storage.topicByName(name) ?? null }
   const hidden = refusalOf(context, topicRules.describe, name)
   if (hidden !== null)
     return { ...hidden, message: "Not authorised for the queue's dead-letter topic; that needs READ on it." }
-  return topicFor(context, topicRules.read, { name })
+  const found = topicFor(context, topicRules.read, { name })
+  return found.error === 'NONE' ? { ...found, name } : found
 }
 
 function jobOf(letter: KafkaRecord, letterPartition: number, { topic, partition, offset }: LetterAddress): DeadJob {
@@ -225,9 +239,10 @@ export async function handleDeadJobs(
   await storage.catchUp()
   const found = letterTopicOf(context, groupId)
   if (found.error !== 'NONE') return found
+  const letterTopic = found.topic
   const diedUntilMs = olderThanMs > 0 ? clock.nowMs() - olderThanMs : Number.POSITIVE_INFINITY
   const deps = { ...gateway.queueDeps, refuseSource, discards, diedUntilMs }
-  const handled = await retryDeadLetters(deps, groupId, found.topic, async retry => {
+  const run = async (retry: DeadLetterRetry) => {
     const discardAll = (only: LetterFilter) => forEachPage(context, caller, groupId, only, page => retry.discard(page))
     if (topic !== undefined)
       return discardAll((one, letter) => one.topic === topic && letter.timestampMs <= diedUntilMs)
@@ -239,7 +254,8 @@ export async function handleDeadJobs(
       if (failed !== null || !discards || !('id' in job)) return failed
     }
     return discardAll(lettersOf(job))
-  })
+  }
+  const handled = letterTopic === null ? nothing : await retryDeadLetters(deps, groupId, letterTopic, run)
   const discardsAll = discards && job === null && olderThanMs === 0
   const result =
     discardsAll && handled.error === 'NONE' ? await forgetLetterless(context, caller, groupId, topic, handled) : handled
@@ -328,6 +344,7 @@ async function findLetter(
   if (!context.deps.storage.features.isSupported(jobHistory)) return searchLetter(context, caller, groupId, job)
   const letters = await unretriedRanges(context, groupId)
   if (letters.error !== 'NONE') return letters
+  if (letters.topicId === null) return nothing
   const found = await caller.gateway.handles.job(retryGroupPrefix + groupId, letters.topicId, letterIdOf(job))
   if (found.error !== 'NONE') return found
   if (found.job?.record == null) return nothing

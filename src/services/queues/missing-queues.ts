@@ -44,7 +44,7 @@ export async function refuseWrongGroup(
   const maySee = caller.permits(accessRules.describeGroups, groupId) && caller.permits(topicRules.describe, topicName)
   if (topic === undefined || !maySee || !features.has(newGroups)) return null
   const isDefault = groupId === topicName
-  if (isDefault && (groupConfigs.overrides(groupId).size > 0 || topic.settings.keptFor.includes(groupId))) return null
+  if (isDefault && (groupConfigs.isConfigured(groupId) || topic.settings.keptFor.includes(groupId))) return null
   const { error, queues, isUnused } = await deps.queueStore.summaries(groupId)
   if (isUnknown(error)) return unsure
   if (queues.some(({ topicId }) => topicId === topic.id) && !(isDefault && isUnused === true)) return null

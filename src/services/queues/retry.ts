@@ -22,6 +22,7 @@ import { failure, failureIn, leaderSilent } from '../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { keyHash } from '../../queues/key-order.ts'
+import { isOwnLetterTopic } from '../../security/own-letter-topics.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 
 export interface DeadLetterRetryDeps {
@@ -237,7 +238,9 @@ export class DeadLetterRetry {
       [...named.values()].map(async ({ topic, partition, offsets, letterEpochs, letters }) => {
         // A tenant can write any letter to its own topic. That content must not become a job outside the tenant.
         const { tenants } = storage.security.state
-        const isCrossing = tenants.ofTopic(topic.name) !== tenants.ofTopic(this.#letterTopic.name)
+        const isCrossing =
+          !isOwnLetterTopic(this.#letterTopic.name) &&
+          tenants.ofTopic(topic.name) !== tenants.ofTopic(this.#letterTopic.name)
         const copies =
           isCrossing || discards ? [] : letters.flatMap((letter, i) => this.#copyIn(letter, offsets[i] as number))
         const isDeleted = ({ offset }: NamedLetter) => offset < (topic.partitions[partition]?.logStartOffset ?? 0)

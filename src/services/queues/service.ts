@@ -47,10 +47,9 @@ import type { BodyOf, Control, ResultOf } from '../../wire/queue-operations.ts'
 import type { DeadJobs } from '../gateway/admin/types.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { Found } from '../gateway/job-handles.ts'
-import { denied } from '../gateway/outcomes.ts'
 import { cancelAllWithId, changeJob, findWholeJob } from './by-id.ts'
 import type { DeadPage } from './dead-jobs.ts'
-import { deadJobs, handleDeadJobs } from './dead-jobs.ts'
+import { deadJobs, handleDeadJobs, letterReaderOf } from './dead-jobs.ts'
 import { contentToJson } from './dedup/marks.ts'
 import { acknowledgeJobs, bytesOf, done, readable, takeJobs } from './deliveries.ts'
 import { handles } from './handles/messages.ts'
@@ -59,7 +58,7 @@ import { clearQueue, isOlderList, pageOfJobs } from './many-jobs.ts'
 import { checkQueueGroup, countRecords, type QueueInfo, refuseWrongGroup } from './missing-queues.ts'
 import { countsOf } from './partition-counts.ts'
 import type { QueueSettings } from './setup.ts'
-import { setUpQueue, storePause } from './setup.ts'
+import { refuseCreation, setUpQueue, storePause } from './setup.ts'
 
 const jobsPerPageMax = 1_000
 const partitionsPerRequestMax = 1_000
@@ -68,7 +67,6 @@ const partitionsPerRequestMax = 1_000
 const leaderWaitMsMax = 2_000
 const configSyncMsMax = 2_000
 const createRetryMs = 20
-const alterGroupConfigs: AccessRule = { ...accessRules.offsetCommit, operation: 'ALTER_CONFIGS' }
 
 const invalidPosition = failure('INVALID_REQUEST', 'A partition and an offset must be whole numbers of at least 0.')
 
@@ -356,7 +354,9 @@ export class QueueService {
   }
 
   async #retriedAmong(groupId: string, name: string, partition: number, offsets: readonly number[]) {
-    const found = await this.#authorizeListing(groupId, name)
+    const reader = letterReaderOf(this.#gateway, groupId)
+    const found =
+      this.#refuseGroup(accessRules.describeGroups, groupId) ?? (await reader.authorized(topicRules.read, name))
     if (found.error !== 'NONE') return found
     // Earlier releases cannot retry a single dead letter, so none counts as retried until all nodes are upgraded.
     if (!this.#allNodesHaveJobControls) return { error: 'NONE', offsets: new Set<number>() } as const
@@ -438,14 +438,7 @@ export class QueueService {
 
   async #create(groupId: string, name: string): Promise<Done> {
     const { storage, store, leaders, clock } = this.#deps
-    // A refusal is not audited as a denial, because every producer's setup tries this and continues if it fails.
-    const caller = {
-      refusal: (rule: AccessRule) => (this.#gateway.permits(rule, groupId) ? null : denied(rule, groupId)),
-    }
-    const refusal =
-      refuseQueueGroup(caller, accessRules.offsetCommit, groupId) &&
-      refuseQueueGroup(caller, alterGroupConfigs, groupId)
-    const found = refusal ?? (await this.#gateway.authorized(topicRules.describe, name))
+    const found = refuseCreation(this.#gateway, groupId) ?? (await this.#gateway.authorized(topicRules.describe, name))
     if (found.error !== 'NONE') return found
     const { topic } = found
     const levelRefusal = await storage.features.requireLevel(newGroups)

@@ -58,11 +58,16 @@ test("a queue's `isolation` setting is stored as the group config share.isolatio
   assert.equal((await setUp('committed')).error, 'INVALID_CONFIG')
   ok(await setUp('read_uncommitted'))
   const overrides = world.cluster.node(1).groupConfigs.overrides(groupId)
-  assert.deepEqual([...overrides], [['share.isolation.level', 'read_uncommitted']])
+  assert.deepEqual(Object.fromEntries(overrides), {
+    'share.isolation.level': 'read_uncommitted',
+    'tidelog.queue': 'true',
+  })
 })
 
-test("a new dead-letter topic has at least the retention of the queue's topic", async () => {
+test("a new dead-letter topic of a Kafka share group has at least the retention of the group's topic", async () => {
   await using world = await QueueWorld.start()
+  const id = { topicId: world.partition().topicId, partition: 0 }
+  await world.until(Promise.resolve(world.broker().queues.loaded.open(groupId, id, 'latest')))
   const kept = async (deadLetters: string, retentionMs?: number) => {
     ok(
       await world.until(

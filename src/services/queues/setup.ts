@@ -1,20 +1,22 @@
 /**
  * Sets up a queue: its topic, its dead-letter topic, the configs of its group and its state. Every client program does this at
  * every start, so only settings that differ are changed, and only those changes need an ACL. The settings are validated
- * before anything is created.
+ * before anything is created. The defaults of queues are no settings: the broker marks the group and a new topic.
  */
 
 import { jobs } from '../../base/feature-levels.ts'
 import { outsideTenantHint } from '../../broker/access/acl-authorizer.ts'
-import { accessRules } from '../../broker/access/api-permissions.ts'
+import { type AccessRule, accessRules, allowAll, topicRules } from '../../broker/access/api-permissions.ts'
 import { configOperations } from '../../broker/admin/config-changes.ts'
 import { resourceTypes } from '../../broker/admin/config-resources.ts'
 import { incrementalAlterConfigs } from '../../broker/handlers/incremental-alter-configs.ts'
+import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
 import { jobHistory } from '../../broker/queues/messages.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { topicSettings } from '../../config/configs.ts'
 import { keyConcurrencyMax } from '../../config/group-config-table.ts'
 import { groupConfig } from '../../config/group-configs.ts'
+import { expiringConfig, listedAs, queueMark } from '../../config/queue-defaults.ts'
 import { newTopicNameProblem } from '../../config/topic-names.ts'
 import type { Feature } from '../../engine/api/features.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
@@ -39,6 +41,8 @@ type Configs = readonly (readonly [name: string, value: string | null, operation
 
 const deadLetterTopicConfig = 'errors.deadletterqueue.group.enable'
 const keptForConfig = 'tidelog.retention.share.groups'
+const alterTopicConfigs: AccessRule = { ...topicRules.read, operation: 'ALTER_CONFIGS' }
+const alterGroupConfigs: AccessRule = { ...accessRules.offsetCommit, operation: 'ALTER_CONFIGS' }
 const keepingJobs: Feature = { level: jobs, name: 'Queues with keepUnfinished' }
 const configNames = {
   attempts: 'share.delivery.count.limit',
@@ -73,7 +77,7 @@ export async function setUpQueue(
     const hint = outsideTenantHint(deps.access, principal, rule, name)
     if (hint !== '' && !deps.access.check(principal, rule, name)) return denied(rule, name, hint)
   }
-  const { features, groupConfigs } = context.deps.storage
+  const { features } = context.deps.storage
   // Only for the message, which names the outdated nodes. Storing the config raises the level.
   const outdated = settings.keepUnfinished === true ? await features.requireSupport(keepingJobs) : null
   if (outdated !== null) return outdated
@@ -81,19 +85,18 @@ export async function setUpQueue(
     ? await features.requireSupport(settings.keepHistory ? jobHistory : handles)
     : null
   if (withoutResults !== null) return withoutResults
-  const hadConfigs = groupConfigs.overrides(groupId).size > 0
   const changes = changesOfGroup(gateway, context, groupId, settings)
   const checked = await checkQueueGroup(gateway, groupId)
   // If no group config needs to change, ignore a failed check, so that a client can add jobs while the group has no
   // coordinator.
   if (checked.error === 'GROUP_ID_NOT_FOUND' || (checked.error !== 'NONE' && changes.length > 0)) return checked
-  const { partitions, deadLetters } = settings as { partitions?: number; deadLetters?: string }
+  const { partitions, deadLetters } = settings as { partitions?: number; deadLetters?: string | false }
   const isNew = context.deps.storage.topicByName(topic) === undefined
   const refusal =
     (await setConfigs(context, resourceTypes.group, groupId, changes, true)) ??
     refuseCrossing(context, groupId, topic, changes) ??
     (await setUpResults(gateway, context, topic, Number(settings.keepResultsMs ?? 0))) ??
-    (await setUpTopic(gateway, context, topic, partitions, delayConfig, changesOfTopic(groupId, settings))) ??
+    (await setUpTopic(gateway, context, topic, partitions, delayConfig, newTopicConfigs(groupId, settings))) ??
     (await setConfigs(
       context,
       resourceTypes.topic,
@@ -101,20 +104,46 @@ export async function setUpQueue(
       changesOfTopic(groupId, settings, context.deps.storage.topicByName(topic)),
       false,
     )) ??
-    (deadLetters == null ? null : await setUpDeadLetters(gateway, context, deadLetters, changes, settings)) ??
+    (await updateHold(gateway, context, groupId, topic, settings)) ??
+    (deadLetters ? await setUpDeadLetters(gateway, context, groupId, deadLetters, changes, settings) : null) ??
     (await setConfigs(context, resourceTypes.group, groupId, changes, false))
-  if (refusal !== null || checked.error !== 'NONE') return refusal ?? { error: 'NONE' }
+  if (refusal !== null) return refusal
   // If it is unknown whether the topic has other queues, create this one: a queue that is in no list is the greater harm.
-  const wrong = groupId === topic && !isNew ? await refuseWrongGroup(gateway, context.deps, groupId, topic) : null
-  if (wrong?.error === 'GROUP_ID_NOT_FOUND') return { error: 'NONE' }
-  // A client that only adds jobs needs no ACL on the group, and no cluster that supports queues yet.
-  const created = await create()
-  if (created.error === 'POLICY_VIOLATION') return created
-  if (created.error !== 'NONE') return kindOfRefusal(created.error) === 'unavailable' ? created : { error: 'NONE' }
+  const mayBeWrong = checked.error === 'NONE' && groupId === topic && !isNew
+  const wrong = mayBeWrong ? await refuseWrongGroup(gateway, context.deps, groupId, topic) : null
+  if (checked.error === 'NONE' && wrong?.error !== 'GROUP_ID_NOT_FOUND') {
+    const created = await create()
+    if (created.error === 'POLICY_VIOLATION') return created
+    // A client that only adds jobs needs no ACL on the group.
+    if (created.error !== 'NONE') return kindOfRefusal(created.error) === 'unavailable' ? created : { error: 'NONE' }
+  }
+  // Even if the queue was not created, because this client's first take would do that.
+  return (await markOpen(gateway, context, groupId, settings, checked.error === 'NONE')) ?? { error: 'NONE' }
+}
+
+/** Gives the group the defaults of queues, unless Kafka's share consumers have started it. */
+async function markOpen(
+  gateway: Gateway,
+  context: RequestContext,
+  groupId: string,
+  settings: QueueSettings,
+  hasCoordinator: boolean,
+): Promise<Refused | null> {
+  const { groupConfigs } = context.deps.storage
+  if (refuseCreation(gateway, groupId) !== null) return null
+  const isQueue = groupConfigs.isQueue(groupId) || !hasCoordinator || !(await isOfKafka(context, groupId))
   // The configs may be those of a deleted queue. Either this stops their removal, or they are gone and are set again.
-  if (hadConfigs) await groupConfigs.mark(groupId, null)
-  const lost = groupConfigs.overrides(groupId).size === 0 ? changesOfGroup(gateway, context, groupId, settings) : []
-  return (await setConfigs(context, resourceTypes.group, groupId, lost, false)) ?? { error: 'NONE' }
+  const unmarked = await groupConfigs.markOpen(groupId, isQueue)
+  const lost = groupConfigs.isConfigured(groupId) ? [] : changesOfGroup(gateway, context, groupId, settings)
+  return unmarked ?? setConfigs(context, resourceTypes.group, groupId, lost, false)
+}
+
+/** A refusal is not audited as a denial, because every producer's setup tries this and continues if it fails. */
+export function refuseCreation(gateway: Gateway, groupId: string): Refused | null {
+  const caller = { refusal: (rule: AccessRule) => (gateway.permits(rule, groupId) ? null : denied(rule, groupId)) }
+  return (
+    refuseQueueGroup(caller, accessRules.offsetCommit, groupId) && refuseQueueGroup(caller, alterGroupConfigs, groupId)
+  )
 }
 
 export async function storePause(
@@ -137,12 +166,13 @@ function problemIn(settings: QueueSettings, topic: string, { deps }: RequestCont
     const isText = name === 'order' || name === 'isolation' || name === 'deadLetters'
     const isFlag = name === 'keepUnfinished' || name === 'keepHistory'
     const fits = isFlag ? typeof value === 'boolean' : isText ? typeof value === 'string' : Number.isSafeInteger(value)
-    if (value != null && !fits)
+    if (value != null && !fits && !(name === 'deadLetters' && value === false))
       return `${name} must be ${isFlag ? 'true or false' : isText ? 'a string' : 'a whole number'}.`
   }
   if (settings.keepHistory && !settings.keepResultsMs)
     return 'keepHistory needs keepResultsMs, which says for how long.'
-  const { partitions, deadLetters } = settings as { partitions?: number; deadLetters?: string }
+  const { partitions } = settings as { partitions?: number }
+  const deadLetters = typeof settings.deadLetters === 'string' ? settings.deadLetters : null
   if (partitions != null && (partitions < 1 || partitions > partitionsMax)) {
     return `partitions must be from 1 to ${partitionsMax}.`
   }
@@ -169,6 +199,34 @@ function retentionProblemIn({ retentionMs, keepUnfinished }: QueueSettings, grou
   return keepUnfinished !== true || fitsList ? null : 'keepUnfinished needs a group id without commas or outer spaces.'
 }
 
+function newTopicConfigs(groupId: string, settings: QueueSettings): Configs {
+  const expiring: Configs = settings.keepUnfinished === false ? [[expiringConfig, listedAs(groupId)]] : []
+  return [...changesOfTopic(groupId, settings), ...expiring, [queueMark, 'true']]
+}
+
+/**
+ * Updates what the topic keeps by default. That needs no ALTER_CONFIGS: a worker, who could also cancel the jobs, may let
+ * them expire, and a producer, who could also fill the disk, may renew the wait for a queue.
+ */
+function updateHold(gateway: Gateway, context: RequestContext, groupId: string, name: string, settings: QueueSettings) {
+  const topic = context.deps.storage.topicByName(name)
+  const { jobs, expiringFor = [] } = topic?.settings.queueHolds ?? {}
+  const item = listedAs(groupId)
+  const isWorker = gateway.permits(accessRules.offsetCommit, groupId) && gateway.permits(topicRules.read, name)
+  const mayExpire = isWorker || gateway.permits(alterTopicConfigs, name)
+  const changes: Configs[number][] = []
+  if (settings.keepUnfinished === false && jobs !== 'never' && !expiringFor.includes(item) && mayExpire)
+    changes.push([expiringConfig, item, configOperations.append])
+  if (jobs === 'forQueues' && gateway.permits(accessRules.produce, name)) changes.push([queueMark, 'true'])
+  const unchecked = { ...context, deps: { ...context.deps, access: allowAll } }
+  return setConfigs(unchecked, resourceTypes.topic, name, changes, false)
+}
+
+/** Whether Kafka's share consumers have started the group, which then keeps Kafka's defaults. */
+async function isOfKafka({ deps }: RequestContext, groupId: string): Promise<boolean> {
+  return (await deps.queueStore.summaries(groupId)).isKafka === true
+}
+
 /** The changes that an existing topic needs, or without `topic` the configs of a new one. */
 function changesOfTopic(
   groupId: string,
@@ -192,9 +250,9 @@ function changesOfTopic(
 function changesOfGroup(gateway: Gateway, context: RequestContext, groupId: string, settings: QueueSettings): Configs {
   const wanted = Object.entries(configNames).flatMap(([setting, name]) => {
     const value = settings[setting as keyof QueueSettings]
-    return value == null ? [] : [[name, String(value)] as const]
+    return value == null ? [] : [[name, value === false ? '' : String(value)] as const]
   })
-  const copying = settings.deadLetters == null ? [] : [['errors.deadletterqueue.copy.record.enable', 'true'] as const]
+  const copying = settings.deadLetters ? [['errors.deadletterqueue.copy.record.enable', 'true'] as const] : []
   // If the client may not describe the group, treat every config as changed, so that the result does not reveal the
   // current values.
   const maySee = gateway.permits(accessRules.describeGroups, groupId)
@@ -204,7 +262,7 @@ function changesOfGroup(gateway: Gateway, context: RequestContext, groupId: stri
 
 /** Only a new dead-letter topic is refused, so that a program which is older than the tenant still starts. */
 function refuseCrossing({ deps }: RequestContext, groupId: string, topic: string, changes: Configs): Refused | null {
-  if (changes.every(([config]) => config !== configNames.deadLetters)) return null
+  if (changes.every(([config, value]) => config !== configNames.deadLetters || value === '')) return null
   const message = deps.storage.security.state.tenants.whyNoDeadLettersFrom(groupId, topic)
   return message === null ? null : { error: 'INVALID_CONFIG', message }
 }
@@ -241,14 +299,18 @@ async function setUpResults(
 async function setUpDeadLetters(
   gateway: Gateway,
   context: RequestContext,
+  groupId: string,
   name: string,
   changes: Configs,
   { retentionMs }: QueueSettings,
 ) {
-  // A retry finds a dead job only by its letter, so a new topic keeps letters at least as long as the queue keeps jobs.
+  // A retry finds a dead job only by its letter. Retention waits for those of a queue. For one of Kafka's share groups, a
+  // new topic keeps letters at least as long as the group's topic keeps jobs.
   const usualMs = topicSettings(context.deps.configs, new Map()).retentionMs
   const isLonger = usualMs >= 0 && (retentionMs === -1 || Number(retentionMs ?? 0) > usualMs)
-  const ifNew: Configs = isLonger ? [['retention.ms', String(retentionMs)]] : []
+  const needsRetention =
+    isLonger && !context.deps.storage.groupConfigs.isQueue(groupId) && (await isOfKafka(context, groupId))
+  const ifNew: Configs = needsRetention ? [['retention.ms', String(retentionMs)]] : []
   const refusal = await setUpTopic(gateway, context, name, undefined, deadLetterTopicConfig, ifNew)
   const isKnown = changes.every(([config]) => config !== configNames.deadLetters)
   return isKnown && refusal?.error === 'TOPIC_AUTHORIZATION_FAILED' ? null : refusal
@@ -269,7 +331,9 @@ async function setUpTopic(
   const found = await findOrCreate(gateway, name, partitions, { ...Object.fromEntries(ifNew), [flag]: 'true' })
   if (found.error !== 'NONE') return found
   if (found.topic.configs.has(flag)) return null
-  const refusal = await setConfigs(context, resourceTypes.topic, name, [[flag, 'true']], false)
+  // With delays and without a mark, the topic would pass for a queue that release 0.9.0 has created.
+  const mark: Configs = flag === delayConfig && !found.topic.configs.has(queueMark) ? [[queueMark, 'false']] : []
+  const refusal = await setConfigs(context, resourceTypes.topic, name, [[flag, 'true'], ...mark], false)
   // A client that may not enable delays can still use the queue. A delayed job is then refused with a message that
   // names the config.
   return flag === delayConfig && refusal?.error === 'TOPIC_AUTHORIZATION_FAILED' ? null : refusal

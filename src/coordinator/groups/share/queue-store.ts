@@ -144,6 +144,10 @@ export interface QueueSummaries {
   readonly queues: readonly StoredSummary[]
   /** True if no worker of the group has asked for a record yet. */
   readonly isUnused?: boolean
+  /** True if the group's first worker was a Kafka share consumer. */
+  readonly isKafka?: boolean
+  /** True if no job that a retry of dead letters has put back is unfinished. */
+  readonly hasFinishedRetried?: boolean
 }
 
 export interface StoredSummary extends QueueId {

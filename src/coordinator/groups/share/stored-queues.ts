@@ -7,7 +7,7 @@
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
 import { ownCopy } from '../../../base/own-copy.ts'
-import { decodeChange, decoded, encodeHead } from '../../../queues/encoding.ts'
+import { decodeChange, decoded, decodeRetried, decodeRevived, encodeHead } from '../../../queues/encoding.ts'
 import { withRestart } from '../../../queues/restarts.ts'
 import { QueueState } from '../../../queues/state.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
@@ -163,6 +163,14 @@ export class ShareQueueStates {
 
   get isUnused(): boolean {
     return this.#starter === 'nobody'
+  }
+
+  get isKafka(): boolean {
+    return this.#starter === 'kafka'
+  }
+
+  get hasFinishedRetried(): boolean {
+    return !this.#slots.values().some(({ durable }) => durable !== null && hasUnfinishedRetried(durable))
   }
 
   hasQueueOf(topicId: TopicId): boolean {
@@ -495,6 +503,18 @@ function newStateAt({ durable }: QueueSlot, ownerEpoch: number, start: number): 
   const state = new QueueState(start)
   state.restarts = withRestart(durable?.content.state.restarts ?? [], { ownerEpoch, start })
   return new EncodedQueueState(state)
+}
+
+function hasUnfinishedRetried({ content: { state }, notes }: DurableQueue): boolean {
+  const { retried, revived } = notes ?? noNotes
+  const ranges = [
+    ...((retried && decoded(() => decodeRetried(retried))) ?? []),
+    ...((revived && decoded(() => decodeRevived(revived))) ?? []).map(({ offset }) => ({
+      from: offset,
+      to: offset + 1,
+    })),
+  ]
+  return ranges.some(({ from, to }) => state.unfinished.next(from) < to)
 }
 
 function claimRefusal(slot: QueueSlot | undefined, { leaderEpoch, start }: LoadRequest): Refused | null {

@@ -166,18 +166,22 @@ export async function describeGroup(seen: CallerView, id: string): Promise<Group
   if (group === null)
     throw new HttpProblem('UNKNOWN_GROUP', `there is no group '${id.slice(0, 250)}'`, '/api/v1/groups lists them all')
   const gateway = seen.gateway()
-  const { name, isPaused, pause } = await fromContext(seen, context => ({
-    name: groupConfigOf(context.deps, id).share.deadLetters?.topic,
+  const { letters, isPaused, pause } = await fromContext(seen, context => ({
+    letters: groupConfigOf(context.deps, id).share.deadLetters,
     isPaused: isPausedQueue(context, group),
     pause: accessRefusal(context, resourceTypes.group, id, 'ALTER_CONFIGS') === null,
   }))
-  const isShown = group.type === 'share' && name !== undefined && gateway.permits(accessRules.metadata, name)
+  const isShown =
+    group.type === 'share' &&
+    letters !== null &&
+    (letters.isOwn || gateway.permits(accessRules.metadata, letters.topic))
   const may = {
     read: gateway.permits(accessRules.offsetCommit, id),
     pause,
+    seeLetters: letters !== null && gateway.topic(letters.topic).error === 'NONE',
     delete: gateway.permits(accessRules.deleteGroups, id),
   }
-  return { ...group, deadLetterTopic: isShown ? name : null, isPaused, may }
+  return { ...group, deadLetterTopic: isShown ? letters.topic : null, isPaused, may }
 }
 
 export async function listSchedules(seen: CallerView, given: Query): Promise<ScheduleList> {

@@ -1,6 +1,6 @@
 /** Derives the check of a JSON body from its schema. Each error names the field, as in `records[3].key`. */
 import type { Schema } from '../../../base/json-schema.ts'
-import { givenBytes, givenError, givenHeaders } from '../../../wire/queue-operations.ts'
+import { givenBytes, givenError, givenHeaders, givenLetterTopic } from '../../../wire/queue-operations.ts'
 import { booleanIn, bytesIn, headersIn, listIn, objectIn, textIn, wrongField } from './fields.ts'
 
 type Check = (value: unknown, field: string) => unknown
@@ -31,6 +31,7 @@ function checkOf(schema: Schema): Check {
   if (schema === givenBytes) return requiredBytesIn
   if (schema === givenHeaders) return (value, field) => headersIn(value ?? [], field)
   if (schema === givenError) return orNull((value, field) => (typeof value === 'string' ? value : textIn(value, field)))
+  if (schema === givenLetterTopic) return orNull((value, field) => value !== false && textIn(value, field))
   const { type, anyOf, enum: values, items, maxItems = 0, minimum } = schema as Keywords
   if (anyOf !== undefined) return orNull(checkOf(anyOf[0]))
   if (typeof type === 'object') return orNull(checkOf({ ...schema, type: type[0] }))

@@ -143,5 +143,8 @@ const tooLarge: Refused = {
 }
 
 function hasMembers(groupId: string): Refused {
-  return { error: 'NON_EMPTY_GROUP', message: `The group ${groupId} has active members. Nothing was changed.` }
+  return {
+    error: 'NON_EMPTY_GROUP',
+    message: `The group ${groupId} has active members or workers. Nothing was changed.`,
+  }
 }

@@ -277,7 +277,7 @@ export const groupDetails = object({
   deadLetterTopic: nullable(string()),
   isPaused,
   /** The operations that the caller's ACLs allow. `read` is needed to reset the group, and to cancel and retry jobs. */
-  may: object({ read: boolean(), pause: boolean(), delete: boolean() }),
+  may: object({ read: boolean(), pause: boolean(), delete: boolean(), seeLetters: boolean() }),
   ...lag,
 })
 

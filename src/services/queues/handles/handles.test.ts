@@ -32,7 +32,7 @@ const job = (id: string, value = id, more: Partial<AddedRecord> = {}) => ({ id, 
 
 async function open(settings: QueueSettings = {}, options: WorldOptions = {}) {
   const world = await QueueWorld.start(options)
-  ok(await world.until(world.queues().setup(groupId, { topic, ...settings })))
+  ok(await world.until(world.queues().setup(groupId, { topic, backoffMs: 0, ...settings })))
   const node = options.nodes ?? 1
   const send = (records: AddedRecord[], once?: Once, group = groupId) =>
     world.broker(node).gateway('User:ada').addRecords(topic, records, once, group)

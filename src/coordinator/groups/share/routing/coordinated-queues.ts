@@ -48,14 +48,19 @@ export class ShareQueueCoordinator {
     if (refused !== null) return refused
     const leaderEpoch = () => storage.topicById(asked.topicId)?.partitions[asked.partition]?.leaderEpoch ?? -1
     // The partition leader may have learned of a new partition or leader epoch before this node did, so catch up on the
-    // metadata.
-    if (leaderEpoch() < asked.leaderEpoch && !(await storage.catchUp())) return refusal('COORDINATOR_NOT_AVAILABLE')
+    // metadata. So may a client that has opened a deleted queue again.
+    const mayBeBehind = leaderEpoch() < asked.leaderEpoch || storage.groupConfigs.isDeletedQueue(groupId)
+    if (mayBeBehind && !(await storage.catchUp())) return refusal('COORDINATOR_NOT_AVAILABLE')
     return this.#groups.ask<ShareGroup, QueueStateChunk>(shareKind, {
       groupId,
       creates: true,
       run: ({ queues }, step, request) => {
+        // A worker that outlives its queue would start it anew, and run all finished jobs again.
+        const isGone = asked.starter === 'tidelog' && !queues.exists && storage.groupConfigs.isDeletedQueue(groupId)
         const why =
-          this.#partitionRefusal(asked) ?? (asked.leaderEpoch < leaderEpoch() ? refusal('FENCED_LEADER_EPOCH') : null)
+          (isGone ? refusal('GROUP_ID_NOT_FOUND', `The queue ${groupId} was deleted. Open it to start anew.`) : null) ??
+          this.#partitionRefusal(asked) ??
+          (asked.leaderEpoch < leaderEpoch() ? refusal('FENCED_LEADER_EPOCH') : null)
         this.#groups.deletedTopics.noteUse(asked.topicId)
         if (why === null) queues.claim(step, request, asked)
         else step.respond(request, why)
@@ -88,6 +93,8 @@ export class ShareQueueCoordinator {
     const found = await this.#groups.read(shareKind, groupId, ({ queues }) => ({
       queues: Array.from(queues.states(), ({ state, ...summary }) => summary),
       isUnused: queues.isUnused,
+      isKafka: queues.isKafka,
+      hasFinishedRetried: queues.hasFinishedRetried,
     }))
     return isRefused(found) ? { error: found.error, queues: [] } : { error: 'NONE', ...found }
   }

@@ -89,6 +89,8 @@ export const summarizeQueuesApi = nodeApi(
       }),
     ),
     isUnused: tagged(0, 0, bool, false),
+    isKafka: tagged(1, 0, bool, false),
+    hasFinishedRetried: tagged(2, 0, bool, false),
   },
 )
 

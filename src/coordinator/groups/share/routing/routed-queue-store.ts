@@ -115,8 +115,8 @@ export class RoutedQueueStore implements QueueStore {
     if (this.isLocal(groupId)) return this.local.summaries(groupId)
     const response = await this.#ask(groupId, summarizeQueuesApi, { groupId })
     if (response === null) return { error: unavailable, queues: [] }
-    const { errorCode, queues, isUnused } = response
-    return { error: kafkaErrorName(errorCode), queues: queues as readonly StoredSummary[], isUnused }
+    const { errorCode, queues, ...facts } = response
+    return { error: kafkaErrorName(errorCode), queues: queues as readonly StoredSummary[], ...facts }
   }
 
   onFenced(listener: Listener): () => void {
@@ -126,13 +126,19 @@ export class RoutedQueueStore implements QueueStore {
 
   /** Deletes a group of any kind that this node coordinates, and notifies the leaders of its queues. */
   async deleteGroup(groupId: string): Promise<DeleteResponse> {
-    const [{ error, queues }, outcome] = await Promise.all([
+    const { error, queues } = await this.local.summaries(groupId)
+    const hooks = this.#deps.storage.groupConfigs.deletedQueues
+    if (error !== 'NONE' || hooks === null) return this.#delete(groupId)
+    return hooks.delete(groupId, [...new Set(queues.map(({ topicId }) => topicId))], () => this.#delete(groupId))
+  }
+
+  async #delete(groupId: string): Promise<DeleteResponse> {
+    const [{ queues }, outcome] = await Promise.all([
       this.local.summaries(groupId),
       this.#deps.groups.deleteGroup(groupId),
     ])
     const fenced = queues.map(queue => ({ ...queue, ownerEpoch: queue.ownerEpoch + 1 }))
     if (outcome.error === 'NONE') await this.tellLeaders(groupId, fenced)
-    if (outcome.error === 'NONE' && error === 'NONE') await this.#deps.storage.groupConfigs.deletedQueues?.note(groupId)
     return outcome
   }
 

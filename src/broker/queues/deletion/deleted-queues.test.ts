@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Offset } from '../../base/ids.ts'
-import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
-import { configuredGroupsMax } from '../../engine/api/group-config-store.ts'
-import { queuesOf } from '../../services/queues/service.ts'
-import { groupId, ok, QueueWorld, topic } from './testing/queue-world.ts'
+import type { Offset } from '../../../base/ids.ts'
+import { retryGroupPrefix } from '../../../coordinator/groups/model/internal-groups.ts'
+import { configuredGroupsMax } from '../../../engine/api/group-config-store.ts'
+import { queuesOf } from '../../../services/queues/service.ts'
+import { groupId, ok, QueueWorld, topic } from '../testing/queue-world.ts'
 
 const gatewayOf = (world: QueueWorld, node = 1) => world.broker(node).gateway('User:ada')
 const open = (world: QueueWorld, id = groupId, node = 1) =>
@@ -58,9 +58,9 @@ for (const [what, remove] of Object.entries<(world: QueueWorld) => Promise<unkno
   })
 }
 
-test('a deleted queue that a worker uses again keeps its settings, even without a coordinator', async () => {
-  await using world = await QueueWorld.start({ nodes: 3 })
-  ok(await open(world))
+test('a deleted queue that had no setup, and that a worker uses again, keeps its settings even without a coordinator', async () => {
+  await using world = await QueueWorld.start({ nodes: 3, group: { 'share.delivery.count.limit': 2 } })
+  await world.take()
   await world.until(deletions.group(world))
   await world.add(['a'])
   await world.take()
@@ -87,6 +87,17 @@ test('a deleted queue keeps its settings if it is set up again just as they are 
   late.resolve({ error: 'GROUP_ID_NOT_FOUND', queues: [] })
   await passDays(world, 8)
   assert.ok(hasSettings(world))
+})
+
+test('at the limit of configured groups, a queue without settings still opens with its defaults, and takes no place', async () => {
+  await using world = await QueueWorld.start()
+  const { groupConfigs } = world.cluster.node(1)
+  fillTable(world)
+  ok(await world.until(world.queues().setup(groupId, { topic })))
+  assert.deepEqual([groupConfigs.isQueue(groupId), groupConfigs.groupIds().length], [true, configuredGroupsMax])
+  assert.equal((await open(world)).error, 'POLICY_VIOLATION')
+  await world.configure({ 'share.delivery.count.limit': null }, 'g0')
+  ok(await open(world, 'next'))
 })
 
 test("a deleted queue's settings do not expire if they are set again after the deletion", async () => {
