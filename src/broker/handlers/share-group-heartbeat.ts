@@ -45,8 +45,6 @@ async function heartbeat(request: ShareGroupHeartbeatRequest, context: RequestCo
   if (problem !== null) return refusal('INVALID_REQUEST', problem)
 
   const joins = memberEpoch === joinEpoch
-  const withoutLevel = joins ? await deps.queueStore.local.requireLevel(groupId) : null
-  if (withoutLevel !== null) return withoutLevel
   const beat = heartbeatOf(request, { clientId: clientId ?? '', clientHost: connection.clientHost })
   return deps.groups.ask<ShareGroup, Assigned>(shareKind, {
     groupId,

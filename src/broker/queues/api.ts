@@ -40,7 +40,6 @@ export interface ListedJob extends JobPosition {
   /** Null if the record is deleted or does not decode. */
   readonly timestampMs: number | null
   readonly error: string | null
-  /** These two are also null if the partition's leader runs release 0.7.0 or an earlier one. */
   readonly name: string | null
   readonly id: string | null
   readonly key: Excerpt | null

@@ -6,15 +6,12 @@
  */
 
 import type { ShareQueueCoordinator } from '../../coordinator/groups/share/routing/coordinated-queues.ts'
-import { newGroups } from '../../engine/api/features.ts'
-import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import type { DeletedQueues } from './deletion/deleted-queues.ts'
 import type { QueueLeaderRouter } from './leader-router.ts'
 
 export interface DeadLetterSweeperDeps {
-  readonly storage: Storage
   readonly clock: Clock
   readonly coordinated: ShareQueueCoordinator
   readonly leaders: QueueLeaderRouter
@@ -32,13 +29,7 @@ export class DeadLetterSweeper {
   constructor(deps: DeadLetterSweeperDeps) {
     this.#deps = deps
     this.#lifetime = new ServiceLifetime(deps.clock)
-    this.arm()
-  }
-
-  /** Starts the sweep timer if the cluster's feature level supports queues. Call it after every metadata change. */
-  arm(): void {
-    const { storage, fail } = this.#deps
-    if (storage.features.has(newGroups)) this.#lifetime.repeat(sweepMs, () => this.sweep().catch(fail))
+    this.#lifetime.repeat(sweepMs, () => this.sweep().catch(deps.fail))
   }
 
   close(): void {

@@ -16,8 +16,6 @@ import {
   clearApi,
   forgetDeadApi,
   itemsMax,
-  jobControls,
-  jobOptions,
   jobStates,
   leaderFailed,
   listApi,
@@ -151,8 +149,7 @@ export class JobControls {
     const discarded = discards ? core.discard(dead) : null
     const count = discarded?.length ?? revived.retry(dead, letters)
     const requeued = dead.filter(offset => core.isUnfinished(offset))
-    // A coordinator of an earlier release would drop the write that removes an entry.
-    if (this.#queues.isSupported(jobControls)) for (const offset of discarded ?? requeued) retried.add(offset)
+    for (const offset of discarded ?? requeued) retried.add(offset)
     queue.observer?.requeued(requeued)
     return (await refuseUnstored(queue)) ?? { ...ok, retried: count }
   }
@@ -180,7 +177,7 @@ export class JobControls {
     const { rate } = this.#queues.configOf(groupId)
     // The asking leader has seen a limit, so one of the two nodes lags behind the metadata.
     if (rate === null) return { ...ok, count: 0, waitMs: lateAgainMs }
-    if (rate.windowMs >= storedWindowMsMin && this.#queues.isSupported(jobOptions)) {
+    if (rate.windowMs >= storedWindowMsMin) {
       const queue = await this.#queues.open(groupId, { topicId, partition: 0 }, isKafka ? 'latest' : 'earliest')
       if (!(queue instanceof QueueDriver)) return queue
       return { ...ok, ...(await queue.window.ask(partition, wanted, rate, untilMs)) }

@@ -3,7 +3,6 @@
 import { failure, type Refused } from '../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { type JobOption, jobHeaders } from './job-headers.ts'
-import { jobOptions } from './messages.ts'
 
 export type JobOptions = { readonly [Option in JobOption]?: number | undefined }
 
@@ -17,8 +16,8 @@ const hasOptions = (job: JobOptions) => isUrgentOrLow(job) || hasRules(job)
 const invalid = (message: string) => failure('INVALID_RECORD', message)
 
 /**
- * Returns null if the topic's queues will honor the jobs' options. Only their first use returns a promise: it raises the
- * feature level, and enables priorities on a queue's topic that does not disable them.
+ * Returns null if the topic's queues will honor the jobs' options. Only the first priority returns a promise: it
+ * enables priorities on a queue's topic that does not disable them.
  */
 export function admitJobOptions(
   storage: Storage,
@@ -36,7 +35,7 @@ export function admitJobOptions(
       `A job's own attempts and backoffMs need tidelog.share.delay.enable=true on the topic ${topic.name}.`,
     )
   if (!topic.settings.allowsPriorities && jobs.some(isUrgentOrLow)) return enablePriorities(storage, topic)
-  return storage.features.has(jobOptions) ? null : storage.features.requireLevel(jobOptions)
+  return null
 }
 
 async function enablePriorities(storage: Storage, { id, name }: Topic): Promise<Refused | null> {
@@ -48,8 +47,6 @@ async function enablePriorities(storage: Storage, { id, name }: Topic): Promise<
       return invalid(`The topic ${name} has no priorities; set ${priorityConfig}=true.`)
     if (tries === enableTriesMax)
       return failure('LEADER_NOT_AVAILABLE', `${priorityConfig} of ${name} was not stored; try again.`)
-    const refusal = await storage.features.requireLevel(jobOptions)
-    if (refusal !== null) return refusal
     await storage.configureTopic(id, topic.version, new Map(topic.configs).set(priorityConfig, 'true'))
   }
 }

@@ -15,7 +15,6 @@ import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups
 import type { FencedQueue, QueueId, QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { within } from '../../engine/api/deadline.ts'
 import { canWait } from '../../engine/api/faults.ts'
-import type { Feature } from '../../engine/api/features.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { groupConfigOf } from '../../engine/api/group-configs.ts'
 import { isLed, LedPartitions } from '../../engine/api/led-partitions.ts'
@@ -29,7 +28,7 @@ import type { Random } from '../../io/random.ts'
 import { BatchCache } from './batch-cache.ts'
 import { CrashGuard } from './crash-guard.ts'
 import type { DeadLetterDeps } from './dead-letters.ts'
-import { handOverApi, jobControls } from './messages.ts'
+import { handOverApi } from './messages.ts'
 import { QueueCounters, QueueDriver, type QueueHost } from './queue-driver.ts'
 import { listedQueuesMax, memoryFullText, type QueueHealth } from './queue-health.ts'
 import { memoryStateOf, searchMsMax } from './queue-takes.ts'
@@ -196,10 +195,6 @@ export class LoadedQueues {
     return groupId.startsWith(retryGroupPrefix) ? { ...share, deliveryCountLimit: Number.MAX_SAFE_INTEGER } : share
   }
 
-  isSupported(feature: Feature): boolean {
-    return this.#deps.storage.features.isSupported(feature)
-  }
-
   settingsOf({ topicId }: PartitionStore): TopicSettings | undefined {
     return this.#deps.storage.topicById(topicId)?.settings
   }
@@ -330,13 +325,12 @@ export class LoadedQueues {
    * record a leader that appended nothing.
    */
   #waitForHandover(partition: PartitionStore): Promise<unknown> {
-    const { storage, forwarder } = this.#deps
+    const { forwarder } = this.#deps
     const { topicId, index, leaderEpoch } = partition
     const known = this.#takeovers.get(partition)
     if (known?.leaderEpoch === leaderEpoch) return known.done
-    const mayHaveFormerLeader = leaderEpoch > 0 && storage.features.isSupported(jobControls)
     const request = { topicId, partition: index, leaderEpoch }
-    const done = mayHaveFormerLeader ? forwarder.askOthers(handOverApi, request, flushMsMax) : Promise.resolve()
+    const done = leaderEpoch > 0 ? forwarder.askOthers(handOverApi, request, flushMsMax) : Promise.resolve()
     this.#takeovers.set(partition, { leaderEpoch, done })
     return done
   }

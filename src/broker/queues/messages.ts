@@ -2,15 +2,8 @@
  * The requests by which any node uses the queues at a partition leader, and the receipts that identify record locks.
  */
 
-import {
-  cancelledLocks,
-  jobHistory as jobHistoryLevel,
-  jobOptions as jobOptionsLevel,
-  jobs,
-} from '../../base/feature-levels.ts'
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
-import type { Feature } from '../../engine/api/features.ts'
 import { nodeApi } from '../../engine/api/peer-api.ts'
 import { outcome } from '../../engine/api/refusals.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -325,17 +318,6 @@ export const handOverApi = nodeApi(
   { topicId: uuid, partition: int32, leaderEpoch: int32 },
   outcome,
 )
-
-/**
- * What the queues of release 0.3.0 lack. Whatever that release safely ignores needs only the support of all nodes,
- * and so does not prevent a downgrade.
- */
-export const jobControls: Feature = { level: jobs, name: 'These functions of queues' }
-/** What the queues of release 0.4.0 lack. */
-export const jobOptions: Feature = { level: jobOptionsLevel, name: 'These functions of queues' }
-/** The queue features that release 0.5.0 lacks. */
-export const jobHistory: Feature = { level: jobHistoryLevel, name: 'These functions of queues' }
-export const runningCancellations: Feature = { level: cancelledLocks, name: 'Cancellations of running jobs' }
 
 type SentLock = Body<(typeof lockApi)['response']>
 

@@ -172,7 +172,6 @@ export class QueueSubsystem implements Subsystem {
     )
     this.#lifetime.onEnd(unfollow)
     const unsubscribe = storage.onChange(changed => {
-      this.#deadLetterSweeper.arm()
       for (const topicId of changed ?? this.#longPolls.keys())
         for (const pool of this.#longPolls.get(topicId)?.values() ?? []) pool.schedule()
     })

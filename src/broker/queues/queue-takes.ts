@@ -12,7 +12,6 @@ import type { ReadMiss } from './batch-cache.ts'
 import type { CrashGuard } from './crash-guard.ts'
 import type { DeadLetterDeps } from './dead-letters.ts'
 import { retryRulesOf } from './job-headers.ts'
-import { jobOptions } from './messages.ts'
 import type { BatchPiece, QueueReader, TakeLimits } from './queue-reader.ts'
 import type { QueueToPersist, QueueWrites } from './queue-writes.ts'
 import { ScanAhead } from './scan-ahead.ts'
@@ -266,8 +265,7 @@ export class QueueTakes {
     if (!this.#reader.hasDelays || !pieces.some(({ batch }) => batch.mayHaveOwnRetryRules)) return undefined
     // Ignore the retry rules of a dead letter: its headers are those of its job, and do not limit how often the dead
     // letter is retried.
-    if (this.#queue.groupId.startsWith(retryGroupPrefix) || !this.#host.storage.features.isSupported(jobOptions))
-      return undefined
+    if (this.#queue.groupId.startsWith(retryGroupPrefix)) return undefined
     return (offset, piece) => retryRulesOf((piece as BatchPiece).batch.peek(offset))
   }
 

@@ -20,7 +20,6 @@ import type { RetriedRecords } from '../../queues/retried.ts'
 import type { GrantedPermits, Handover } from '../../queues/types.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { JobErrors } from './job-errors.ts'
-import { jobControls } from './messages.ts'
 import type { ExpiredJobs } from './retention.ts'
 import type { ChangeSource, QueueStateBatcher } from './state-batcher.ts'
 
@@ -133,7 +132,7 @@ export class QueueWrites implements ChangeSource {
 
   /** Stores the locks and errors for the next owner, now and with every later change. */
   handOver(): void {
-    this.#isHandingOver = !this.#isFenced && this.#host.storage.features.isSupported(jobControls)
+    this.#isHandingOver = !this.#isFenced
     this.#core.uncountLocks()
     if (this.#buildHandover() !== null) this.#core.touch()
     this.endHold()

@@ -5,7 +5,7 @@
 
 import type { Refused } from '../../engine/api/refusals.ts'
 import { failure } from '../../engine/api/refusals.ts'
-import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { PartitionStore } from '../../engine/api/storage.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
 import { revivedMax } from '../../queues/revived.ts'
 import type { RevivedRecord } from '../../queues/types.ts'
@@ -15,7 +15,7 @@ import { readBatchHeader } from '../../wire/record-batch.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import type { ReadMiss } from './batch-cache.ts'
 import { addressOf, ownHeaders } from './dead-letters.ts'
-import { jobControls, type readLetterApi, type retryApi } from './messages.ts'
+import type { readLetterApi, retryApi } from './messages.ts'
 import { IndexedRecordBatch } from './queue-batch.ts'
 
 export type NamedLetter = Body<typeof retryApi.request>['letters'][number]
@@ -23,12 +23,10 @@ export type NamedLetter = Body<typeof retryApi.request>['letters'][number]
 const revivedOf = ({ key, ...rest }: NamedLetter): RevivedRecord => ({ ...rest, key: key < 0 ? null : key })
 
 export interface RevivedJobsDeps {
-  readonly storage: Storage
   /** Null if the letter's leader does not respond. */
   readLetter(groupId: string, job: RevivedRecord): Promise<Body<typeof readLetterApi.response> | null>
 }
 
-const justExpired = failure('REQUEST_TIMED_OUT', 'Retention has just deleted some of the jobs; try again.')
 const tooMany = failure(
   'POLICY_VIOLATION',
   `At most ${revivedMax} retried jobs of a partition can wait after retention has deleted them. Retry the others when workers have finished these.`,
@@ -54,7 +52,6 @@ export class RevivedJobs {
   refusal(letters: readonly NamedLetter[]): Refused | null {
     const { length } = letters.filter(({ offset }) => offset < this.#partition.logStartOffset)
     if (length === 0) return null
-    if (!this.#deps.storage.features.has(jobControls)) return justExpired
     return this.#core.revived.offsets.size + length > revivedMax ? tooMany : null
   }
 
@@ -75,7 +72,7 @@ export class RevivedJobs {
     this.#logStart = logStartOffset
     const deleted = [...this.#spare.values()].filter(({ offset }) => offset < logStartOffset)
     for (const { offset } of deleted) this.#spare.delete(offset)
-    const room = this.#deps.storage.features.has(jobControls) ? revivedMax - this.#core.revived.offsets.size : 0
+    const room = revivedMax - this.#core.revived.offsets.size
     this.#core.revive(deleted.sort((a, b) => a.offset - b.offset).slice(0, room))
     this.#core.expireBelow(logStartOffset)
   }

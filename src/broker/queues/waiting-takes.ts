@@ -67,11 +67,7 @@ const leaderlessGraceMs = 1_900
  */
 const missedResponsesMax = 5
 /** Permanent errors, which fail all waiting `take` calls immediately. After other errors the calls keep waiting. */
-const permanentErrors: ReadonlySet<KafkaErrorName> = new Set([
-  'GROUP_ID_NOT_FOUND',
-  'INVALID_GROUP_ID',
-  'UNSUPPORTED_VERSION',
-])
+const permanentErrors: ReadonlySet<KafkaErrorName> = new Set(['GROUP_ID_NOT_FOUND', 'INVALID_GROUP_ID'])
 const topicDeleted = failure('UNKNOWN_TOPIC_OR_PARTITION', 'The topic was deleted.')
 
 export class QueueLongPolls {

@@ -13,7 +13,6 @@ export interface OutdatedContentsDeps {
   readonly store: PartitionStore
   readonly erasure?: Erasure | null
   readonly hasContents?: (record: KeyAndValue) => boolean
-  readonly mayHaveContents?: () => boolean
   readonly live: () => Iterable<readonly KeyAndValue[]>
   readonly onDue: () => void
   readonly fail: (error: unknown) => void
@@ -51,7 +50,7 @@ export class OutdatedContents {
     if (erasure == null) return
     this.#untrack = erasure.track(() => (this.#count > 0 ? this.#sinceMs : Number.POSITIVE_INFINITY))
     // Assume that the records below the start offset have contents, because the replay has not seen them.
-    if (this.#deps.mayHaveContents?.() !== false && this.#startsInsideSegment()) this.#count++
+    if (this.#startsInsideSegment()) this.#count++
     if (this.#count > 0) this.#schedule(erasure.checkMs)
   }
 

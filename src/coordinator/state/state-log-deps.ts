@@ -50,8 +50,6 @@ export interface CoordinatorStateLogDeps<R> {
   readonly erasure?: Erasure | null
   /** Whether a record holds contents of the users, such as a job's error, which must be erased once it is outdated. */
   readonly hasContents?: (record: KeyAndValue) => boolean
-  /** False if the log has never had such a record. */
-  readonly mayHaveContents?: () => boolean
   /** Reports lost or unexpected data to the operator. */
   readonly report: (what: string) => void
   /** Called on a fatal error: a bug or a disk failure. The log writes nothing afterwards. */

@@ -4,14 +4,12 @@ import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
 import type { JobAddress, JobPosition } from '../../broker/queues/api.ts'
 import { endWaitMsMax, isUnfinished, type JobHandle } from '../../broker/queues/found-job.ts'
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
-import { jobHistory, runningCancellations } from '../../broker/queues/messages.ts'
 import { type Done, failure, type Refused } from '../../engine/api/refusals.ts'
 import { sleep } from '../../io/clock.ts'
 import type { BodyOf, ResultOf } from '../../wire/queue-operations.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { Found } from '../gateway/job-handles.ts'
 import { idProblem } from './dedup/marks.ts'
-import { handles } from './handles/messages.ts'
 import { withRecords } from './history.ts'
 
 const lookupsMax = 5
@@ -98,10 +96,7 @@ export async function cancelAllWithId(
   if (!('id' in job)) return failure('INVALID_REQUEST', 'all needs an id, and no partition or offset.')
   const allowed = await authorized(gateway, groupId, job.topic, 'offsetCommit')
   if (allowed.error !== 'NONE') return allowed
-  const { features } = gateway.queueDeps.storage
-  const refusal =
-    refuseQueueGroup(gateway, accessRules.describeGroups, groupId) ??
-    (await (given.running ? features.requireLevel(runningCancellations) : features.requireSupport(jobHistory)))
+  const refusal = refuseQueueGroup(gateway, accessRules.describeGroups, groupId)
   const had = refusal ?? (await gateway.handles.cancelAll(groupId, allowed.topic.id, job.id, given.running === true))
   if (had.error !== 'NONE') return had
   if (had.states.has('waiting') || (given.running && had.states.has('locked')))
@@ -130,9 +125,7 @@ async function authorized(
   topic: string,
   onGroup: 'describeGroups' | 'offsetCommit',
 ) {
-  const found =
-    refuseQueueGroup(gateway, accessRules[onGroup], groupId) ?? (await gateway.authorized(topicRules.read, topic))
-  return found.error === 'NONE' ? ((await gateway.queueDeps.storage.features.requireSupport(handles)) ?? found) : found
+  return refuseQueueGroup(gateway, accessRules[onGroup], groupId) ?? gateway.authorized(topicRules.read, topic)
 }
 
 function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T | null> {

@@ -17,7 +17,7 @@ import { addressOf, causeOf, type LetterAddress, outdatedAmong } from '../../bro
 import { excerptOf, namesIn } from '../../broker/queues/excerpts.ts'
 import { isUnfinished, type JobHandle } from '../../broker/queues/found-job.ts'
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
-import { forgetDeadApi, jobControls, jobHistory } from '../../broker/queues/messages.ts'
+import { forgetDeadApi } from '../../broker/queues/messages.ts'
 import { audit } from '../../broker/request/audit.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
@@ -223,10 +223,7 @@ export async function handleDeadJobs(
   const refuseSource = (source: string) => gateway.refusal(topicRules.read, source)
   const job = asked.job === undefined && !('letter' in asked) ? null : namedJob(asked.job)
   if (job !== null && 'error' in job) return job
-  const refusal =
-    refuseQueueGroup(gateway, accessRules.offsetCommit, groupId) ??
-    (discards ? await storage.features.requireSupport(jobHistory) : null) ??
-    (job && (refuseSource(job.topic) ?? (await storage.features.requireSupport(jobControls))))
+  const refusal = refuseQueueGroup(gateway, accessRules.offsetCommit, groupId) ?? (job && refuseSource(job.topic))
   if (refusal !== null) return refusal
   const source = topic === undefined ? null : await gateway.authorized(topicRules.read, topic)
   if (source !== null && source.error !== 'NONE') return source
@@ -341,7 +338,6 @@ async function findLetter(
   known: JobPosition | undefined,
 ): Promise<OneLetter | Done<Retried>> {
   if (known !== undefined && !('id' in job)) return { job, letter: known }
-  if (!context.deps.storage.features.isSupported(jobHistory)) return searchLetter(context, caller, groupId, job)
   const letters = await unretriedRanges(context, groupId)
   if (letters.error !== 'NONE') return letters
   if (letters.topicId === null) return nothing
@@ -355,10 +351,7 @@ async function findLetter(
     : searchLetter(context, caller, groupId, job)
 }
 
-/**
- * Finds a job's dead letter by reading all letters. Needed if a node runs release 0.5.0, which has no index of them, or
- * if the newest letter is outdated.
- */
+/** Finds a job's dead letter by reading all letters. Needed if the newest letter is outdated. */
 async function searchLetter(
   context: RequestContext,
   caller: Caller,

@@ -5,10 +5,8 @@ import type { Acknowledged, Acknowledgement, TakenRecord, TakenRecords, TakeRequ
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
 import { errorText } from '../../broker/queues/job-errors.ts'
 import { byLeader } from '../../broker/queues/leader-router.ts'
-import { itemsMax, jobControls, jobHistory, parseReceipt } from '../../broker/queues/messages.ts'
-import type { QueueServiceDeps } from '../../broker/queues/node-queues.ts'
+import { itemsMax, parseReceipt } from '../../broker/queues/messages.ts'
 import { delayAdvice } from '../../broker/queues/retention.ts'
-import { newGroups } from '../../engine/api/features.ts'
 import { type Done, failure, failureIn, type Refused } from '../../engine/api/refusals.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { receiptActions } from '../../wire/queue-operations.ts'
@@ -29,14 +27,11 @@ export const done = { error: 'NONE', lockMs: 0 } as const
 export async function takeJobs(gateway: Gateway, request: TakeRequest): Promise<Done<TakenRecords>> {
   const deps = gateway.queueDeps
   const { groupId, recordsMax = 1, bytesMax = bytesMaxDefault, waitMs = 0 } = request
-  const { features } = deps.storage
   if (!(recordsMax >= 1 && bytesMax >= 1 && waitMs >= 0))
     return failure('INVALID_REQUEST', 'A take needs limits of at least 1, and a wait of at least 0.')
   const authorization = readable(gateway, groupId, request.topic)
   const found = authorization instanceof Promise ? await authorization : authorization
   if (found.error !== 'NONE') return found
-  const refusal = features.has(newGroups) ? null : await features.requireLevel(newGroups)
-  if (refusal !== null) return refusal
   const { id, name } = found.topic
   const bytes = Math.min(Math.floor(bytesMax), bytesMaxLimit)
   let { signal } = request
@@ -89,23 +84,18 @@ export async function acknowledgeJobs(
   const found = authorization instanceof Promise ? await authorization : authorization
   if (found.error !== 'NONE') return found
   const { topic } = found
-  const mayHaveLocks = deps.storage.features.has(newGroups) || (await supportsQueuesAfterCatchUp(deps))
   const results: Done<Acknowledged>[] = []
-  const keepsErrors = acknowledgements.some(({ error }) => error) && deps.storage.features.isSupported(jobControls)
   const validReceipts = []
   for (const [index, { receipt: text, type, delayMs, error: given }] of acknowledgements.entries()) {
     const receipt = parseReceipt(text)
     const action = receiptActions.indexOf(type)
-    const outdated = type === 'postpone' ? deps.storage.features.whyOutdated(jobHistory) : null
     if (receipt === null || receipt.partition >= topic.partitions.length) results[index] = invalidReceipt
     else if (action < 0) results[index] = failure('INVALID_REQUEST', 'The type of the acknowledgement is unknown.')
     else if (delayMs !== undefined && !(delayMs >= 0 && delayMs <= Number.MAX_SAFE_INTEGER / 2))
       results[index] = failure('INVALID_REQUEST', 'The delay must be a number of at least 0.')
-    else if (outdated !== null) results[index] = outdated
-    else if (!mayHaveLocks) results[index] = lockLost
     else {
       const { partition, offset, ownerEpoch, lockId } = receipt
-      const error = keepsErrors && given && ['release', 'reject', 'postpone'].includes(type) ? errorText(given) : null
+      const error = given && ['release', 'reject', 'postpone'].includes(type) ? errorText(given) : null
       validReceipts.push({
         partition,
         offset,
@@ -147,15 +137,6 @@ export function readable(
   topic: string,
 ): Refused | ReturnType<Gateway['authorized']> {
   return refuseQueueGroup(gateway, accessRules.offsetCommit, groupId) ?? gateway.authorized(topicRules.read, topic)
-}
-
-/**
- * Catches up with the metadata, and returns whether the cluster's feature level supports queues. Below that level no
- * queues exist, and other nodes may not support queue requests.
- */
-async function supportsQueuesAfterCatchUp(deps: QueueServiceDeps): Promise<boolean> {
-  await deps.storage.catchUp()
-  return deps.storage.features.has(newGroups)
 }
 
 function resultOf(error: KafkaErrorName, lockMs: number, notStored: string | null): Done<Acknowledged> {

@@ -20,10 +20,6 @@ type Row = Omit<Body<typeof listApi.response>['jobs'][number], 'timestampMs'> &
 const partitionsAtOnce = 100
 const stuck = failure('REQUEST_TIMED_OUT', 'The queue cannot read further jobs at the moment.')
 
-/** Whether the leaders of release 0.4.0 can serve the list. */
-export const isOlderList = ({ state }: JobPage, isWhole: boolean) =>
-  !isWhole && (state === 'locked' || state === 'delayed')
-
 export async function pageOfJobs(
   { leaders, groupId, topic }: Target,
   partitions: readonly QueueDescription[],
@@ -31,15 +27,14 @@ export async function pageOfJobs(
   isWhole: boolean,
 ): Promise<Done<{ readonly jobs: readonly Row[]; readonly next: string | null }>> {
   const { state, limit, resumeAt } = asked
-  const isOlder = isOlderList(asked, isWhole)
-  const kind = { isLocked: state === 'locked', state: isOlder ? -1 : listedStates.indexOf(state), isWhole, ended: [] }
+  const kind = { isLocked: state === 'locked', state: listedStates.indexOf(state), isWhole, ended: [] }
   const jobs: Row[] = []
   const page = (next: string | null) => ({ error: 'NONE', jobs, next }) as const
   let bytes = 0
   for (const { partition, counts, problem } of partitions.slice(resumeAt?.partition ?? 0)) {
     if (counts === null) return failure('LEADER_NOT_AVAILABLE', `${topic.name}-${partition} has no counts: ${problem}`)
     // Jobs that the leader has not read yet are counted as ready.
-    if (counts[state] === 0 && (isOlder || kind.isLocked || counts.ready === 0)) continue
+    if (counts[state] === 0 && (kind.isLocked || counts.ready === 0)) continue
     const from = partition === resumeAt?.partition ? resumeAt.offset : 0
     if (jobs.length >= limit || bytes >= pageBytesMax) return page(`${partition}-${from}`)
     const wanted = { ...kind, partition, from, limit: limit - jobs.length }

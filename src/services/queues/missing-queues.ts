@@ -6,10 +6,9 @@
 
 import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
 import type { LastError } from '../../broker/queues/api.ts'
-import { type QueueTotals, totalsOf } from '../../broker/queues/counts.ts'
+import type { QueueTotals } from '../../broker/queues/counts.ts'
 import type { BrokerDeps } from '../../broker/request/context.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
-import { newGroups } from '../../engine/api/features.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -40,9 +39,9 @@ export async function refuseWrongGroup(
   topicName: string,
 ): Promise<Refused | null> {
   const topic = deps.storage.topicByName(topicName)
-  const { features, groupConfigs } = deps.storage
+  const { groupConfigs } = deps.storage
   const maySee = caller.permits(accessRules.describeGroups, groupId) && caller.permits(topicRules.describe, topicName)
-  if (topic === undefined || !maySee || !features.has(newGroups)) return null
+  if (topic === undefined || !maySee) return null
   const isDefault = groupId === topicName
   if (isDefault && (groupConfigs.isConfigured(groupId) || topic.settings.keptFor.includes(groupId))) return null
   const { error, queues, isUnused } = await deps.queueStore.summaries(groupId)
@@ -118,25 +117,3 @@ function shareGroupsByNode({ storage, groups, forwarder }: BrokerDeps): Promise<
 }
 
 export type QueueInfo = QueueTotals & { readonly hasBegun: boolean; readonly lastError: LastError | null }
-
-/**
- * Counts every record as a ready job, for a cluster that has never used a queue. A read-only query must not raise the
- * cluster's feature level to enable queues.
- */
-export async function countRecords(gateway: Gateway, name: string): Promise<Done<QueueInfo>> {
-  const found = gateway.topic(name)
-  if (found.error !== 'NONE') return found
-  let ready = 0
-  for (const marks of await Promise.all(found.topic.partitions.map(one => gateway.marks(found.topic, one)))) {
-    if (marks.error !== 'NONE') return marks
-    ready += marks.highWatermark - marks.logStartOffset
-  }
-  return {
-    error: 'NONE',
-    ...totalsOf([]),
-    ready,
-    oldestAgeMs: ready === 0 ? 0 : null,
-    hasBegun: false,
-    lastError: null,
-  }
-}

@@ -8,7 +8,6 @@
  * retry may still hold locks on some.
  */
 
-import { jobs } from '../../base/feature-levels.ts'
 import type { JobAddress, JobPosition, Retried, TakenRecord } from '../../broker/queues/api.ts'
 import { addressOf, outdatedAmong } from '../../broker/queues/dead-letters.ts'
 import type { QueueLeaderRouter } from '../../broker/queues/leader-router.ts'
@@ -16,7 +15,6 @@ import { cancelApi, withAction } from '../../broker/queues/messages.ts'
 import type { NamedLetter } from '../../broker/queues/revived-jobs.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
-import type { Feature } from '../../engine/api/features.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import { failure, failureIn, leaderSilent } from '../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
@@ -51,7 +49,6 @@ interface Named {
   readonly letters: Letter[]
 }
 
-const expiredRetries: Feature = { level: jobs, name: 'Retries of jobs that retention has deleted' }
 const take = { recordsMax: 1_000, bytesMax: 4 << 20 }
 /** How long to wait for a concurrent retry to finish the dead letters that it has locked. */
 const lockedMsMax = 2_000
@@ -243,9 +240,6 @@ export class DeadLetterRetry {
           tenants.ofTopic(topic.name) !== tenants.ofTopic(this.#letterTopic.name)
         const copies =
           isCrossing || discards ? [] : letters.flatMap((letter, i) => this.#copyIn(letter, offsets[i] as number))
-        const isDeleted = ({ offset }: NamedLetter) => offset < (topic.partitions[partition]?.logStartOffset ?? 0)
-        const refusal = copies.some(isDeleted) ? await storage.features.requireLevel(expiredRetries) : null
-        if (refusal !== null) return refusal
         const response = await leaders.retry({
           groupId: this.#groupId,
           topicId: topic.id,

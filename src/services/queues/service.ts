@@ -24,20 +24,10 @@ import type { Excerpt } from '../../broker/queues/excerpts.ts'
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
 import { pageBytesMax } from '../../broker/queues/job-lists.ts'
 import { byLeader } from '../../broker/queues/leader-router.ts'
-import {
-  cancelApi,
-  jobControls,
-  jobOptions,
-  jobStates,
-  learnConfigsApi,
-  promoteApi,
-  runningCancellations,
-  unpackHeaders,
-} from '../../broker/queues/messages.ts'
+import { cancelApi, jobStates, learnConfigsApi, promoteApi, unpackHeaders } from '../../broker/queues/messages.ts'
 import type { QueueServiceDeps } from '../../broker/queues/node-queues.ts'
 import { audit } from '../../broker/request/audit.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
-import { newGroups } from '../../engine/api/features.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import { failure, failureIn } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
@@ -52,10 +42,9 @@ import type { DeadPage } from './dead-jobs.ts'
 import { deadJobs, handleDeadJobs, letterReaderOf } from './dead-jobs.ts'
 import { contentToJson } from './dedup/marks.ts'
 import { acknowledgeJobs, bytesOf, done, readable, takeJobs } from './deliveries.ts'
-import { handles } from './handles/messages.ts'
 import { pageOfHistory } from './history.ts'
-import { clearQueue, isOlderList, pageOfJobs } from './many-jobs.ts'
-import { checkQueueGroup, countRecords, type QueueInfo, refuseWrongGroup } from './missing-queues.ts'
+import { clearQueue, pageOfJobs } from './many-jobs.ts'
+import { checkQueueGroup, type QueueInfo, refuseWrongGroup } from './missing-queues.ts'
 import { countsOf } from './partition-counts.ts'
 import type { QueueSettings } from './setup.ts'
 import { refuseCreation, setUpQueue, storePause } from './setup.ts'
@@ -106,11 +95,10 @@ export class QueueService {
   /** Sums a queue's job counts. Fails if a partition's leader does not respond, because a partial sum would be too low. */
   async info(groupId: string, { topic }: { readonly topic: string }): Promise<Done<QueueInfo>> {
     const described = await this.describe(groupId, topic)
-    if (described.error !== 'NONE' && described.error !== 'GROUP_ID_NOT_FOUND') return described
-    const hasBegun = described.error === 'NONE' && described.hasBegun
+    if (described.error !== 'NONE') return described
+    const { hasBegun } = described
     const checked = hasBegun ? null : await checkQueueGroup(this.#gateway, groupId)
     if (checked !== null && checked.error !== 'NONE') return checked
-    if (described.error !== 'NONE') return countRecords(this.#gateway, topic)
     const withoutCounts = described.partitions.find(({ counts }) => counts === null)
     if (withoutCounts !== undefined)
       return failure(
@@ -321,7 +309,6 @@ export class QueueService {
       const { topic } = found
       const refusal =
         (await refuseWrongGroup(this.#gateway, deps, groupId, topic.name)) ??
-        (await deps.storage.features.requireSupport(jobOptions)) ??
         (await this.#refuseIfNoQueue(groupId, topic))
       if (refusal !== null) return refusal
       const cleared = await clearQueue({ leaders: this.#deps.leaders, groupId, topic }, request.keepDelayed === true)
@@ -348,7 +335,7 @@ export class QueueService {
     if (stored.error !== 'NONE') return stored
     await Promise.all([
       learnConfigs(groupId),
-      this.#allNodesHaveJobControls && forwarder.askOthers(learnConfigsApi, { groupId }, configSyncMsMax),
+      forwarder.askOthers(learnConfigsApi, { groupId }, configSyncMsMax),
     ]).catch(failed)
     return stored
   }
@@ -358,8 +345,6 @@ export class QueueService {
     const found =
       this.#refuseGroup(accessRules.describeGroups, groupId) ?? (await reader.authorized(topicRules.read, name))
     if (found.error !== 'NONE') return found
-    // Earlier releases cannot retry a single dead letter, so none counts as retried until all nodes are upgraded.
-    if (!this.#allNodesHaveJobControls) return { error: 'NONE', offsets: new Set<number>() } as const
     const request = {
       groupId: retryGroupPrefix + groupId,
       topicId: found.topic.id,
@@ -381,15 +366,11 @@ export class QueueService {
     job: JobPosition,
     running = false,
   ): Promise<Done<{ readonly outcome: To | 'locked' | 'finished' | 'unknown' }>> {
-    const { leaders, storage } = this.#deps
+    const { leaders } = this.#deps
     const found = isValidPosition(job) ? await readable(this.#gateway, groupId, name) : invalidPosition
     if (found.error !== 'NONE') return found
     const { partition, offset } = job
-    const outdated = await storage.features.requireSupport(to === 'promoted' ? handles : jobControls)
-    const refusal =
-      outdated ??
-      (await this.#refuseIfNoQueue(groupId, found.topic)) ??
-      (running ? await storage.features.requireLevel(runningCancellations) : null)
+    const refusal = await this.#refuseIfNoQueue(groupId, found.topic)
     if (refusal !== null) return refusal
     if (partition >= found.topic.partitions.length) return { error: 'NONE', outcome: 'unknown' }
     const queue = { groupId, topicId: found.topic.id, partition }
@@ -418,31 +399,21 @@ export class QueueService {
     const found = await this.#authorizeListing(groupId, name)
     if (found.error !== 'NONE') return found
     const { topic } = found
-    const { leaders, storage } = this.#deps
-    const refusal = isOlderList(page, isWhole)
-      ? await this.#refuseIfNotUpgraded()
-      : ((await storage.features.requireSupport(jobOptions)) ?? (await this.#refuseIfNoQueue(groupId, topic)))
+    const { leaders } = this.#deps
+    // An unknown queue has no locked or delayed jobs, but all records would pass for its ready ones.
+    const isEmptyIfUnknown = !isWhole && (page.state === 'locked' || page.state === 'delayed')
+    const refusal = isEmptyIfUnknown ? null : await this.#refuseIfNoQueue(groupId, topic)
     const described = refusal ?? (await this.#describe(groupId, name))
     if (described.error !== 'NONE') return described
     const listed = await pageOfJobs({ leaders, groupId, topic }, described.partitions, page, isWhole)
     return listed.error === 'NONE' ? { ...listed, lastError: lastErrorOf(described.partitions) } : listed
   }
 
-  /**
-   * Refuses a request while a node runs a release that does not support it. Only for requests that store nothing new,
-   * and so need no higher feature level.
-   */
-  #refuseIfNotUpgraded(): Promise<Refused | null> {
-    return this.#deps.storage.features.requireSupport(jobControls)
-  }
-
   async #create(groupId: string, name: string): Promise<Done> {
-    const { storage, store, leaders, clock } = this.#deps
+    const { store, leaders, clock } = this.#deps
     const found = refuseCreation(this.#gateway, groupId) ?? (await this.#gateway.authorized(topicRules.describe, name))
     if (found.error !== 'NONE') return found
     const { topic } = found
-    const levelRefusal = await storage.features.requireLevel(newGroups)
-    if (levelRefusal !== null) return levelRefusal
     const { queues } = await store.summaries(groupId)
     if (queues.some(({ topicId }) => topicId === topic.id)) return done
     const all = topic.partitions.map(({ index }) => ({ partition: index, isStored: false }))
@@ -473,7 +444,7 @@ export class QueueService {
     if (named !== null && named.error !== 'NONE') return named
     const noGroup = failure('GROUP_ID_NOT_FOUND', `There is no share group ${groupId}.`)
     const { error, queues, isUnused } = await store.summaries(groupId)
-    if (error === 'GROUP_ID_NOT_FOUND' && (named === null || !storage.features.has(newGroups))) return noGroup
+    if (error === 'GROUP_ID_NOT_FOUND' && named === null) return noGroup
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return coordinatorUnavailable(groupId, error)
     const stored = new Set(queues.map(({ topicId, partition }) => `${topicId} ${partition}`))
     const used = [...new Set(queues.map(({ topicId }) => topicId))].flatMap(id => storage.topicById(id) ?? [])
@@ -513,11 +484,6 @@ export class QueueService {
     )
     await Promise.all(requests)
     return descriptions
-  }
-
-  /** False while a node runs a release whose queues lack the feature `jobControls`. */
-  get #allNodesHaveJobControls(): boolean {
-    return this.#deps.storage.features.isSupported(jobControls)
   }
 
   #authorizeListing(groupId: string, topic: string): Refused | ReturnType<Gateway['authorized']> {

@@ -4,21 +4,18 @@
  * before anything is created. The defaults of queues are no settings: the broker marks the group and a new topic.
  */
 
-import { jobs } from '../../base/feature-levels.ts'
 import { outsideTenantHint } from '../../broker/access/acl-authorizer.ts'
 import { type AccessRule, accessRules, allowAll, topicRules } from '../../broker/access/api-permissions.ts'
 import { configOperations } from '../../broker/admin/config-changes.ts'
 import { resourceTypes } from '../../broker/admin/config-resources.ts'
 import { incrementalAlterConfigs } from '../../broker/handlers/incremental-alter-configs.ts'
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
-import { jobHistory } from '../../broker/queues/messages.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { topicSettings } from '../../config/configs.ts'
 import { keyConcurrencyMax } from '../../config/group-config-table.ts'
 import { groupConfig } from '../../config/group-configs.ts'
 import { expiringConfig, listedAs, queueMark } from '../../config/queue-defaults.ts'
 import { newTopicNameProblem } from '../../config/topic-names.ts'
-import type { Feature } from '../../engine/api/features.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -30,7 +27,6 @@ import { kindOfRefusal } from '../gateway/refusal-kinds.ts'
 import { handleHere } from '../gateway/requests.ts'
 import { delayConfig } from '../gateway/topics.ts'
 import { acceptsResultsConfig, resultsTopicName } from './handles/ends.ts'
-import { handles } from './handles/messages.ts'
 import { checkQueueGroup, refuseMissingGroup, refuseWrongGroup } from './missing-queues.ts'
 
 /** Queue settings as supplied by a client, not yet validated. */
@@ -43,7 +39,6 @@ const deadLetterTopicConfig = 'errors.deadletterqueue.group.enable'
 const keptForConfig = 'tidelog.retention.share.groups'
 const alterTopicConfigs: AccessRule = { ...topicRules.read, operation: 'ALTER_CONFIGS' }
 const alterGroupConfigs: AccessRule = { ...accessRules.offsetCommit, operation: 'ALTER_CONFIGS' }
-const keepingJobs: Feature = { level: jobs, name: 'Queues with keepUnfinished' }
 const configNames = {
   attempts: 'share.delivery.count.limit',
   backoffMs: 'tidelog.share.retry.backoff.ms',
@@ -77,14 +72,6 @@ export async function setUpQueue(
     const hint = outsideTenantHint(deps.access, principal, rule, name)
     if (hint !== '' && !deps.access.check(principal, rule, name)) return denied(rule, name, hint)
   }
-  const { features } = context.deps.storage
-  // Only for the message, which names the outdated nodes. Storing the config raises the level.
-  const outdated = settings.keepUnfinished === true ? await features.requireSupport(keepingJobs) : null
-  if (outdated !== null) return outdated
-  const withoutResults = settings.keepResultsMs
-    ? await features.requireSupport(settings.keepHistory ? jobHistory : handles)
-    : null
-  if (withoutResults !== null) return withoutResults
   const changes = changesOfGroup(gateway, context, groupId, settings)
   const checked = await checkQueueGroup(gateway, groupId)
   // If no group config needs to change, ignore a failed check, so that a client can add jobs while the group has no

@@ -93,7 +93,6 @@ export interface LoadedQueue {
  * - GROUP_ID_NOT_FOUND: the group is of another kind.
  * - FENCED_LEADER_EPOCH: a later leader has loaded the queue.
  * - UNKNOWN_TOPIC_ID or UNKNOWN_TOPIC_OR_PARTITION: the partition was deleted.
- * - UNSUPPORTED_VERSION: a node runs an earlier release.
  */
 export interface RefusedLoad {
   readonly error: Exclude<KafkaErrorName, 'NONE'>
@@ -107,8 +106,7 @@ export interface QueueNotes {
   /** From `encodeJobError`. It stays until it is replaced, or the queue is reset. */
   readonly lastError: Buffer | null
   /**
-   * From `encodeRevived`. It stays until it is replaced, or the queue is reset. Jobs depend on it, so it needs feature
-   * level 13.
+   * From `encodeRevived`. It stays until it is replaced, or the queue is reset. Jobs depend on it.
    */
   readonly revived: Buffer | null
   /**

@@ -1,9 +1,7 @@
 /** A share group: its queues, and members that consume them. It has no committed offsets, never expires and never changes its kind. */
 
-import { addedPartitions } from '../../../base/feature-levels.ts'
 import { offsetsTopicName } from '../../../config/topic-names.ts'
 import { endOfFormerEpoch } from '../../../engine/api/epoch-end.ts'
-import type { Feature } from '../../../engine/api/features.ts'
 import { groupConfigOf } from '../../../engine/api/group-configs.ts'
 import type { Storage, Topic } from '../../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
@@ -17,8 +15,6 @@ import { ShareProtocol } from './members.ts'
 import { type QueueRecord, queueOfKey, queueRecordType } from './queue-records.ts'
 import type { QueueId } from './queue-store.ts'
 import { ShareQueueStates, type ShareQueueStatesDeps } from './stored-queues.ts'
-
-export const partitionCounts: Feature = { level: addedPartitions, name: 'Stored partition counts of share groups' }
 
 export const shareKind: GroupKind<ShareGroup> = {
   type: 'share',
@@ -156,7 +152,6 @@ function queueDeps(groupId: string, storage: Storage): ShareQueueStatesDeps {
     },
     pieceBytesMax: () => Math.min(pieceBytesMax, Math.ceil(topic().settings.maxMessageBytes / 2)),
     partitionCount: topicId => storage.topicById(topicId)?.partitions.length ?? 0,
-    storesCounts: () => storage.features.has(partitionCounts),
     onEmptied: () => void storage.groupConfigs.deletedQueues?.note(groupId),
     leaderEpochOf: id => partitionOf(id)?.leaderEpoch ?? -1,
     endOfEpoch(id, leaderEpoch) {

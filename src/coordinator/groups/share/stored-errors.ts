@@ -1,6 +1,5 @@
 /** The errors of jobs in a queue's stored notes. They are erased with their jobs. */
 import type { Offset } from '../../../base/ids.ts'
-import { newGroups } from '../../../engine/api/features.ts'
 import type { Storage } from '../../../engine/api/storage.ts'
 import { decoded, decodeHandover, decodeJobError, encodeHandover } from '../../../queues/encoding.ts'
 import type { Live } from '../../state/state-log-deps.ts'
@@ -23,7 +22,6 @@ export function erasingErrors(storage: Storage, live: () => Iterable<Live<GroupR
   return {
     erasure: storage.erasure,
     hasContents: hasErrors,
-    mayHaveContents: () => storage.features.has(newGroups),
     *live() {
       for (const records of live()) yield () => withoutDeletedErrors(records(), startOf)
     },

@@ -131,7 +131,6 @@ class Walk {
       nextEpoch: () => this.#logEnd + 1,
       pieceBytesMax: () => 14,
       partitionCount: () => partitions.length,
-      storesCounts: () => true,
       leaderEpochOf: () => -1,
       endOfEpoch: () => null,
     }

@@ -52,8 +52,6 @@ export interface ShareQueueStatesDeps {
   readonly partitionCount: (topicId: TopicId) => number
   /** How many partitions the topic had when a member first subscribed to it, if the group has not read it since. */
   readonly partitionsAtJoin?: (topicId: TopicId) => number | undefined
-  /** Whether the feature level allows `partitions` entries. Without them, the count is taken again at each load. */
-  readonly storesCounts: () => boolean
   /** The partition's current leader epoch; -1 if the partition was deleted. */
   readonly leaderEpochOf: (id: QueueId) => number
   /** The end offset of `leaderEpoch` in the partition; null if no later epoch has begun. */
@@ -472,7 +470,6 @@ export class ShareQueueStates {
 
   /** Encodes the topic's partition count. Each queue stores it, so that it lasts as long as any queue of the topic. */
   #partitionCount(slot: QueueSlot, { ownerEpoch, round }: Pick<Entry, 'ownerEpoch' | 'round'>): KindRecord[] {
-    if (!this.#deps.storesCounts()) return []
     const payload = encodeCount(slot.topic.partitions)
     return this.#records(slot, { type: 'partitions', ownerEpoch, round, ...unusedEntryFields, payload })
   }

@@ -5,7 +5,7 @@ import { numbered, ok, QueueWorld, topic, valuesOf, watched } from '../../../bro
 import { movedAway } from '../../../broker/testing/test-storage.ts'
 import type { AddedRecord, Once } from '../../gateway/add-records.ts'
 import { IdTable, idKeyBytes } from './id-table.ts'
-import { appendOnceApi, findAddedApi } from './messages.ts'
+import { findAddedApi } from './messages.ts'
 
 const three = { nodes: 3, partitions: 3 }
 const hourMs = 3_600_000
@@ -168,17 +168,6 @@ test('a request to add jobs is refused entirely if one job id is invalid or exce
   assert.deepEqual(await stored(world), ['a', 'b', 'c', ...numbered(3)])
   await world.clock.run(60_000)
   assert.deepEqual(await notes(), [])
-})
-
-test('while a node runs an earlier release, jobs with ids are refused and other jobs are not deduplicated', async t => {
-  await using world = await QueueWorld.start({ nodes: 3 })
-  t.mock.method(world.cluster.node(2).features, 'isSupported', () => false)
-  assert.match((await send(world, [job('a', { id: 'a' })], undefined, 2)).refusal?.message ?? '', /all nodes/)
-  assert.deepEqual(await send(world, [job('b')], named(world), 2), {
-    places: [{ partition: 0, offset: 0 }],
-    refusal: null,
-  })
-  assert.equal(world.calls.get(appendOnceApi.key), undefined)
 })
 
 test('a million job ids take less than 64 MB of memory, and none once they have expired', () => {

@@ -20,7 +20,7 @@ const places = {
   ...outcome,
   partitions: array(int32),
   offsets: array(int64),
-  /** For a batch with ids, whether each place has the request's own record. Release 0.4.0 leaves it empty. */
+  /** For a batch with ids, whether each place has the request's own record. */
   stored: tagged(0, 0, array(bool), []),
 }
 

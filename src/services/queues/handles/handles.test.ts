@@ -4,7 +4,6 @@ import type { Offset } from '../../../base/ids.ts'
 import { allowAll } from '../../../broker/access/api-permissions.ts'
 import type { Acknowledgement } from '../../../broker/queues/api.ts'
 import { progressBytesMax, resultBytesMax } from '../../../broker/queues/found-job.ts'
-import { runningCancellations } from '../../../broker/queues/messages.ts'
 import {
   groupId,
   numbered,
@@ -18,7 +17,6 @@ import {
 import type { AddedRecord, Once } from '../../gateway/add-records.ts'
 import type { QueueSettings } from '../setup.ts'
 import { endKeyOf } from './ends.ts'
-import { handles } from './messages.ts'
 import { HandleSubsystem } from './node-handles.ts'
 
 const hourMs = 3_600_000
@@ -72,7 +70,6 @@ describe("a job's id", () => {
     await q.answer(taken, { type: 'release', error: 'no route' })
     assert.partialDeepStrictEqual(await q.get('a'), { state: 'delayed', deliveries: 1, error: 'no route' })
     assert.deepEqual([await q.get('b'), await q.cancel('b'), await q.promote('c')], [null, 'unknown', 'unknown'])
-    assert.equal(q.cluster.node(1).features.has(handles), false)
   })
 
   it('is looked up by reading one batch, also for jobs that were added after the first lookup', async t => {
@@ -363,7 +360,6 @@ describe('a job that is cancelled while it runs', () => {
       await q.put(...['a', 'b'].map(id => job(id, id, { key: Buffer.from('same') })))
       const [running] = await q.take()
       ok(await q.until(q.queues().cancel(groupId, { topic, id: 'a', running: true })))
-      assert.equal(q.cluster.node(1).features.has(runningCancellations), true)
       if (event === 'restart') {
         await q.restart()
         assert.deepEqual([ok(await q.answer(running, { type: 'renew' })).isCancelled, await q.take()], [true, []])

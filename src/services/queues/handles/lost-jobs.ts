@@ -3,9 +3,7 @@
  * an error, stores the job's end while the job is locked, and then releases it. A crash in between repeats the job.
  */
 import { errorText } from '../../../broker/queues/job-errors.ts'
-import { jobControls } from '../../../broker/queues/messages.ts'
 import type { QueueDriver } from '../../../broker/queues/queue-driver.ts'
-import type { Storage } from '../../../engine/api/storage.ts'
 import type { Clock } from '../../../io/clock.ts'
 import { lostGrant } from '../../../queues/locks.ts'
 import type { LostRecords } from '../../../queues/types.ts'
@@ -13,7 +11,6 @@ import { receiptActions } from '../../../wire/queue-operations.ts'
 import type { JobResults } from './results.ts'
 
 interface LostJobsDeps {
-  readonly storage: Storage
   readonly clock: Clock
   readonly results: JobResults
 }
@@ -25,20 +22,19 @@ const reasons = {
 
 /** Records the jobs' errors before the first `await`, so that the errors precede the jobs' dead letters. */
 export async function endLostJobs(
-  { storage, clock, results }: LostJobsDeps,
+  { clock, results }: LostJobsDeps,
   queue: QueueDriver,
   lost: readonly LostRecords[],
 ): Promise<void> {
   const { core, errors, groupId, ownerEpoch, partition } = queue
   const { lockId } = lostGrant
   const held = { partition: partition.index, ownerEpoch, lockId, action: receiptActions.indexOf('release'), text: null }
-  const keepsErrors = storage.features.isSupported(jobControls)
   const receipts = []
   for (const { from, to, cause } of lost) {
     for (let offset = from; offset < to; offset++) {
       const earlier = errors.of(offset)
       const text = errorText(reasons[cause] + (earlier === null ? '' : ` An earlier attempt failed with: ${earlier}`))
-      if (keepsErrors) errors.note({ offset, atMs: Math.floor(clock.nowMs()), text })
+      errors.note({ offset, atMs: Math.floor(clock.nowMs()), text })
       if (core.stateOf(offset) === 'locked') receipts.push({ ...held, offset, error: text })
       else if (!core.isUnfinished(offset)) errors.forget(offset)
     }

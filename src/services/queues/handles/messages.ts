@@ -1,6 +1,3 @@
-/** The requests by which any node asks a partition's leader about single jobs (docs/formats/job-handles.md). */
-import { jobOptions } from '../../../base/feature-levels.ts'
-import type { Feature } from '../../../engine/api/features.ts'
 import { nodeApi } from '../../../engine/api/peer-api.ts'
 import { outcome } from '../../../engine/api/refusals.ts'
 import {
@@ -17,11 +14,6 @@ import {
   struct,
   uuid,
 } from '../../../wire/messages/schema.ts'
-
-export const handles: Feature = {
-  level: jobOptions,
-  name: 'Calls by job id, promote, ifUnfinished, progress and results',
-}
 
 export type Request<A extends { readonly request: unknown }> = Body<A['request']>
 export type Response<A extends { readonly response: unknown }> = Body<A['response']>

@@ -25,7 +25,6 @@ import {
   describeJobApi,
   findUnfinishedApi,
   foundPerIdMin,
-  handles,
   listEndsApi,
   type Response,
   readEndApi,
@@ -159,11 +158,8 @@ export class HandleSubsystem implements Subsystem, UnfinishedJobs, JobHandles {
     receipts: readonly ReportedReceipt[],
     given: readonly Acknowledgement[],
   ): ReturnType<JobHandles['report']> {
-    const { storage, leaders } = this.#queues
+    const { leaders } = this.#queues
     const texts = given.map(textOf)
-    const outdated = storage.features.whyOutdated(handles)
-    if (outdated !== null)
-      return { error: 'NONE', notStored: texts.map(text => (text === null ? null : outdated.message)) }
     const tooLarge = given.map(whyTooLarge)
     const all = receipts.map((receipt, i) => ({
       ...receipt,

@@ -1,4 +1,4 @@
-/** The requests about schedules. Those between nodes need the feature level of schedules. */
+/** The requests about schedules. */
 
 import { nodeApi, toolApi } from '../../../engine/api/peer-api.ts'
 import { outcome } from '../../../engine/api/refusals.ts'

@@ -6,12 +6,10 @@ import { ropeOf, sliceRope } from '../../../base/rope.ts'
 import { allowAll } from '../../../broker/access/api-permissions.ts'
 import { groupId, ok, QueueWorld, topic } from '../../../broker/queues/testing/queue-world.ts'
 import { schedulesTopicName } from '../../../cluster/commands.ts'
-import { newGroups } from '../../../engine/api/features.ts'
 import { virtualEpochMs } from '../../../io/testing/clock.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { batchHeaderBytes, readBatchHeader } from '../../../wire/record-batch.ts'
 import { readRecords } from '../../../wire/records.ts'
-import { handles } from '../handles/messages.ts'
 import { type ScheduledJob, type Timing, tickHeader } from './api.ts'
 import { decodeScheduleRecord, encodeScheduleRecord } from './records.ts'
 import { schedulesMax } from './stored-schedules.ts'
@@ -292,7 +290,6 @@ describe('a job schedule', () => {
     assert.deepEqual(await list(world), [])
     assert.equal(ok(await world.until(at(world).remove(topic, 'report'))).removed, false)
     assert.equal(world.cluster.shared.topicByName(schedulesTopicName), undefined)
-    assert.equal(world.cluster.node(1).features.has(newGroups), false)
   })
 
   it('with `skipWhileUnfinishedIn` adds no job while its previous job is unfinished, also after a restart', async () => {
@@ -308,13 +305,10 @@ describe('a job schedule', () => {
     assert.deepEqual(ticksIn(world), [1000, 5000])
   })
 
-  it('accepts a cron step from a single value, such as 0/5, and raises the feature level for it', async () => {
+  it('accepts a cron step from a single value, such as 0/5', async () => {
     await using world = await QueueWorld.start()
-    const hasLevel = () => world.cluster.node(1).features.has(handles)
     const { nextMs } = ok(await set(world, { cron: '*/5 0-23/1 * * *' }))
-    assert.equal(hasLevel(), false)
     assert.equal(ok(await set(world, { cron: '0/5 * * * *' })).nextMs, nextMs)
-    assert.equal(hasLevel(), true)
     const timing = { cron: '7/20 * * * *', timeZone: 'UTC', everyMs: null }
     assert.deepEqual(
       [0, 7, 27, 47].map(minute => Number(tickAfter(timing, minute * minuteMs)) / minuteMs),

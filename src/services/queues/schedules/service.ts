@@ -1,13 +1,11 @@
 /** Implements the `Schedules` API for one client: checks the client's ACLs and input, and asks the coordinator. */
 
-import { jobOptions, jobs } from '../../../base/feature-levels.ts'
 import type { AccessRule } from '../../../broker/access/api-permissions.ts'
 import { accessRules, topicRules } from '../../../broker/access/api-permissions.ts'
 import type { AuditEvent } from '../../../broker/audit/events.ts'
 import { refuseQueueGroup } from '../../../broker/queues/group-ids.ts'
 import { admitJobOptions, withJobOptions } from '../../../broker/queues/job-options.ts'
 import { schedulesTopicName } from '../../../cluster/commands.ts'
-import type { Feature } from '../../../engine/api/features.ts'
 import type { Done, Refused } from '../../../engine/api/refusals.ts'
 import { failure } from '../../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../../engine/api/storage.ts'
@@ -18,7 +16,7 @@ import { type KafkaErrorName, kafkaErrorName } from '../../../wire/kafka-errors.
 import { type ScheduledJob, type Schedules, scheduleHeader, type Timing, tickHeader } from './api.ts'
 import { noCoordinator } from './coordinator.ts'
 import { type ChangeRequest, type ChangeResponse, type ListResponse, unpackSchedule } from './messages.ts'
-import { hasOpenStep, parseTiming } from './timing.ts'
+import { parseTiming } from './timing.ts'
 
 export interface ScheduleServiceDeps {
   readonly storage: Storage
@@ -41,8 +39,6 @@ export interface ScheduleCaller {
   authorized(rule: AccessRule, name: string): Done<{ readonly topic: Topic }> | Promise<Done<{ readonly topic: Topic }>>
 }
 
-const feature: Feature = { level: jobs, name: 'Schedules' }
-const newTimings: Feature = { level: jobOptions, name: 'Schedules that skip ticks, and cron steps without a range,' }
 const nameBytesMax = 256
 const jobBytesMax = 64 << 10
 /** Upper bounds on what a header, and a batch with the broker's two headers, add to their content. */
@@ -91,16 +87,13 @@ export class ScheduleService implements Schedules {
     const timing = parseTiming(given, clock.nowMs())
     if (typeof timing === 'string') return invalid(timing)
     const { skipWhileUnfinishedIn = null } = given
-    const level = skipWhileUnfinishedIn !== null || hasOpenStep(timing.cron) ? newTimings : feature
     const job = withJobOptions(givenJob)
-    // The level comes last, so that a request that is refused anyway does not prevent a downgrade.
     const refusal =
       refuseName(name) ??
       refuseJob(job, name, found.topic) ??
       this.#refuseGroup(skipWhileUnfinishedIn) ??
       (await this.#refuseSchemas(job, found.topic)) ??
-      (await admitJobOptions(storage, found.topic, [job])) ??
-      (await storage.features.requireLevel(level))
+      (await admitJobOptions(storage, found.topic, [job]))
     if (refusal !== null) return refusal
     const { key = null, value, headers = [] } = job
     const definition = {
@@ -155,10 +148,10 @@ export class ScheduleService implements Schedules {
     return { error: 'NONE', schedules }
   }
 
-  /** False if no schedule was ever set. Other nodes may then run a release that does not know the requests. */
+  /** False if no schedule was ever set. */
   async #mayExist(): Promise<boolean | Refused> {
     const { storage } = this.#deps
-    const isInUse = () => storage.features.has(feature) && storage.topicByName(schedulesTopicName) !== undefined
+    const isInUse = () => storage.topicByName(schedulesTopicName) !== undefined
     return isInUse() || ((await storage.catchUp()) ? isInUse() : noCoordinator)
   }
 }

@@ -54,10 +54,6 @@ export function tickAfter({ cron, timeZone, everyMs }: StoredTiming, afterMs: nu
   return tickMs
 }
 
-/** Whether the line has a step without a range, as in `0/5`. Release 0.4.0 cannot compute its ticks. */
-export const hasOpenStep = (cron: string | null): boolean =>
-  (cron ?? '').split(/[\s,]/).some(part => /^[^*?-]*\//.test(part))
-
 function cronTickAfter(cron: string, timezone: string, afterMs: number): number | string {
   library ??= createRequire(import.meta.url)('croner') as typeof import('croner')
   let pattern: InstanceType<typeof library.Cron>

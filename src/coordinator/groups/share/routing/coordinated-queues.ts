@@ -3,13 +3,12 @@
  * with NOT_COORDINATOR.
  */
 
-import { newGroups } from '../../../../engine/api/features.ts'
 import type { Storage } from '../../../../engine/api/storage.ts'
 import type { GroupCoordinator } from '../../coordinator.ts'
 import { isInternalGroup } from '../../model/internal-groups.ts'
 import { isRefused, type Refused, refusal } from '../../model/membership.ts'
 import type { LoadRequest, QueueId, QueueSummaries, QueueWrite } from '../queue-store.ts'
-import { partitionCounts, type ShareGroup, shareKind } from '../share-group.ts'
+import { type ShareGroup, shareKind } from '../share-group.ts'
 import type { FencedQueues, QueueReset, QueueStateChunk, QueueWriteErrors } from '../stored-queues.ts'
 
 export interface ShareQueueCoordinatorDeps {
@@ -29,22 +28,9 @@ export class ShareQueueCoordinator {
     this.#groups = groups
   }
 
-  /**
-   * Raises the cluster's feature level to the one that share groups need, before a share group is created. A request
-   * that would be refused anyway does not raise it, because a higher level prevents a downgrade.
-   */
-  async requireLevel(groupId: string): Promise<Refused | null> {
-    const { features } = this.#storage
-    if (features.has(newGroups)) return null
-    const { error } = await this.#groups.describe(groupId)
-    if (error === 'NONE') return refusal('GROUP_ID_NOT_FOUND', `Group ${groupId} is not a share group.`)
-    return error === 'GROUP_ID_NOT_FOUND' ? features.requireLevel(newGroups) : refusal(error)
-  }
-
   async claim(groupId: string, asked: LoadRequest): Promise<QueueStateChunk | Refused> {
     const storage = this.#storage
-    const refused =
-      invalidGroupId(groupId) ?? (await this.requireLevel(groupId)) ?? (await this.#allowCounts(groupId, asked))
+    const refused = invalidGroupId(groupId)
     if (refused !== null) return refused
     const leaderEpoch = () => storage.topicById(asked.topicId)?.partitions[asked.partition]?.leaderEpoch ?? -1
     // The partition leader may have learned of a new partition or leader epoch before this node did, so catch up on the
@@ -127,7 +113,7 @@ export class ShareQueueCoordinator {
     creates: boolean,
     resetsOf: (group: ShareGroup) => readonly QueueReset[],
   ): Promise<FencedQueues | Refused> {
-    const refused = invalidGroupId(groupId) ?? (creates ? await this.requireLevel(groupId) : null)
+    const refused = invalidGroupId(groupId)
     if (refused !== null) return refused
     // Catch up on the metadata, because a reset is stored with the partition's current leader epoch.
     if (!(await this.#storage.catchUp())) return refusal('COORDINATOR_NOT_AVAILABLE')
@@ -140,24 +126,6 @@ export class ShareQueueCoordinator {
         for (const { topicId } of group.queues.ids()) this.#groups.deletedTopics.noteUse(topicId)
       },
     })
-  }
-
-  /**
-   * Raises the feature level for a new group that would skip the records of an added partition, unless a node runs an
-   * earlier release. An existing group does not raise it, so that an upgrade alone leaves a downgrade possible.
-   */
-  async #allowCounts(groupId: string, { starter, start }: LoadRequest): Promise<Refused | null> {
-    const { features, groupConfigs } = this.#storage
-    if (start === null || features.has(partitionCounts) || !features.isSupported(partitionCounts)) return null
-    const reset = groupConfigs.overrides(groupId).get('share.auto.offset.reset')
-    if (reset === undefined ? starter !== 'kafka' : reset === 'earliest') return null
-    const found = await this.#groups.read(shareKind, groupId, ({ queues }) => ({ exists: queues.exists }))
-    if (isRefused(found)) {
-      const { error } = await this.#groups.describe(groupId)
-      if (error !== 'GROUP_ID_NOT_FOUND') return error === 'NONE' ? null : refusal(error)
-    } else if (found.exists) return null
-    const refused = await features.requireLevel(partitionCounts)
-    return refused?.error === 'UNSUPPORTED_VERSION' ? null : refused
   }
 
   #partitionRefusal({ topicId, partition }: QueueId): Refused | null {

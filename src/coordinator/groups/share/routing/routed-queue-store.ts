@@ -3,7 +3,6 @@
  * otherwise. It also notifies partition leaders when this node, as a coordinator, has fenced their queues.
  */
 
-import { newGroups } from '../../../../engine/api/features.ts'
 import type { Answer, RequestForwarder } from '../../../../engine/api/forward.ts'
 import { hasErrorAmong } from '../../../../engine/api/forward.ts'
 import type { Storage } from '../../../../engine/api/storage.ts'
@@ -68,9 +67,7 @@ export class RoutedQueueStore implements QueueStore {
   }
 
   async load(groupId: string, request: LoadRequest): Promise<LoadedQueue | Refused> {
-    // Require the feature level for share groups first, because a coordinator of an earlier release would not
-    // understand the request.
-    const refused = invalidGroupId(groupId) ?? (await this.#deps.storage.features.requireLevel(newGroups))
+    const refused = invalidGroupId(groupId)
     if (refused !== null) return refused
     const parts: Buffer[] = []
     let portion = await this.#claim(groupId, request)
@@ -106,12 +103,7 @@ export class RoutedQueueStore implements QueueStore {
   }
 
   async summaries(groupId: string): Promise<QueueSummaries> {
-    const { storage } = this.#deps
     if (invalidGroupId(groupId) !== null) return { error: 'INVALID_GROUP_ID', queues: [] }
-    if (!storage.features.has(newGroups)) {
-      if (!(await storage.catchUp())) return { error: unavailable, queues: [] }
-      if (!storage.features.has(newGroups)) return { error: 'GROUP_ID_NOT_FOUND', queues: [] }
-    }
     if (this.isLocal(groupId)) return this.local.summaries(groupId)
     const response = await this.#ask(groupId, summarizeQueuesApi, { groupId })
     if (response === null) return { error: unavailable, queues: [] }
