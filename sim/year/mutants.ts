@@ -81,7 +81,7 @@ export const yearMutants: readonly NodesMutant[] = [
     '',
   ]),
   bug('the configs of deleted queues stay', season, 'StoredGroupConfigs', [
-    'broker/queues/deletion/deleted-queues.ts',
+    'broker/queues/deleted-queues.ts',
     'this.#configs.deletedQueues = this',
     '',
   ]),

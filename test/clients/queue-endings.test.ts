@@ -105,7 +105,13 @@ for (const way of ['in the program', 'over HTTP']) {
 
     it('a job whose lock expires on its last attempt is reported as dead, with the reason', async () => {
       for (const letters of [{}, { deadLetters: 'dlq.jobs' }]) {
-        const queue = await open(`jobs-${letters.deadLetters}`, { attempts: 2, lockMs: 1_000, ...history, ...letters })
+        const queue = await open(`jobs-${letters.deadLetters}`, {
+          attempts: 2,
+          backoffMs: 0,
+          lockMs: 1_000,
+          ...history,
+          ...letters,
+        })
         await queue.add({ id: 'a', value: 7 })
         await (await queue.take({ waitMs }))[0]?.release({ error: 'no route' })
         await queue.take({ waitMs })

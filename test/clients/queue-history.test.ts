@@ -81,7 +81,7 @@ for (const way of ['in the program', 'over HTTP']) {
     })
 
     it('a job that no worker has a handler for is marked as dead before retention deletes it', async () => {
-      const queue = await open('typo', { retentionMs: 60_000, deadLetters: 'dlq.typo', onError })
+      const queue = await open('typo', { retentionMs: 60_000, backoffMs: 0, deadLetters: 'dlq.typo', onError })
       await queue.add({ name: 'wlecome', value: 0 })
       queue.work({ welcome: () => {} })
       await idle(queue)

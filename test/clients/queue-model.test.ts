@@ -194,6 +194,7 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     await using connection = connect(broker.http)
     const kept = { keepResultsMs: hourMs, keepHistory: true, deadLetters: 'dlq.jobs' }
     const queue = await (isRemote ? connection : broker).queue<number>('jobs', {
+      backoffMs: 0,
       order,
       attempts,
       partitions: 2,

@@ -8,7 +8,7 @@
 import type { ShareQueueCoordinator } from '../../coordinator/groups/share/routing/coordinated-queues.ts'
 import type { Clock } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
-import type { DeletedQueues } from './deletion/deleted-queues.ts'
+import type { DeletedQueues } from './deleted-queues.ts'
 import type { QueueLeaderRouter } from './leader-router.ts'
 
 export interface DeadLetterSweeperDeps {

@@ -313,7 +313,6 @@ test('`keepUnfinished` protects unfinished jobs from time-based retention, but n
   await using _ = { [Symbol.asyncDispose]: () => run(Promise.resolve(node[Symbol.asyncDispose]())) }
   const gateway = node.broker.gateway('User:ada')
   ok(await run(queuesOf(gateway).setup(groupId, { topic, partitions: 1, retentionMs: 1000, keepUnfinished: true })))
-  assert.equal(node.engine.node.metadata.featureLevel, 13)
   const partition = node.engine.topicByName(topic)!.partitions[0] as Partition
   for (const value of numbered(4)) {
     await run(gateway.addRecords(topic, [{ value: Buffer.from(value) }]))

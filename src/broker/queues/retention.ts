@@ -41,6 +41,7 @@ export async function markTopic(storage: Storage, id: TopicId, from: string | un
 
 interface HeldPartition {
   readonly groupId: string
+  readonly topic: string
   readonly bytes: number
   readonly settings: TopicSettings
 }
@@ -50,16 +51,18 @@ export class HeldBytes {
   readonly #storage: Storage
   readonly #partitions = new Map<PartitionStore, HeldPartition>()
   #diskBytes = Number.POSITIVE_INFINITY
+  #pruneAtSize = 0
 
   constructor(storage: Storage) {
     this.#storage = storage
   }
 
   /** Call it at each retention check. */
-  async note({ settings }: HeldTopic, partition: PartitionStore, groupId: string, bytes: number): Promise<void> {
+  async note({ name, settings }: HeldTopic, partition: PartitionStore, groupId: string, bytes: number): Promise<void> {
     this.#partitions.delete(partition)
     if (bytes === 0) return
-    this.#partitions.set(partition, { groupId, bytes, settings })
+    if (this.#partitions.size >= this.#pruneAtSize) this.#prune()
+    this.#partitions.set(partition, { groupId, topic: name, bytes, settings })
     const [disk] = await this.#storage.logDirs()
     if (disk !== undefined && disk.totalBytes > 0) this.#diskBytes = disk.totalBytes
   }
@@ -67,13 +70,20 @@ export class HeldBytes {
   /** The topics that keep much of the disk, largest first. */
   large(): QueueHealth['holding'] {
     const topics = new Map<string, QueueHealth['holding'][number]>()
-    for (const [partition, { groupId, bytes, settings }] of this.#partitions) {
-      const topic = this.#storage.topicById(partition.topicId)
-      if (topic?.settings !== settings || partition.leader !== this.#storage.nodeId) this.#partitions.delete(partition)
-      else topics.set(topic.name, { groupId, topic: topic.name, bytes: bytes + (topics.get(topic.name)?.bytes ?? 0) })
-    }
+    this.#prune()
+    for (const { groupId, topic, bytes } of this.#partitions.values())
+      topics.set(topic, { groupId, topic, bytes: bytes + (topics.get(topic)?.bytes ?? 0) })
     const large = [...topics.values()].filter(({ bytes }) => bytes >= this.#diskBytes * largeShareOfDisk)
     return large.sort((a, b) => b.bytes - a.bytes).slice(0, listedQueuesMax)
+  }
+
+  /** Forgets the partitions for which no further check may come. */
+  #prune(): void {
+    for (const [partition, { settings }] of this.#partitions) {
+      const isSame = this.#storage.topicById(partition.topicId)?.settings === settings
+      if (!isSame || partition.leader !== this.#storage.nodeId) this.#partitions.delete(partition)
+    }
+    this.#pruneAtSize = 2 * this.#partitions.size
   }
 }
 

@@ -61,7 +61,7 @@ export interface MarkedConfigs extends GroupConfigRecord {
   readonly deletedMs: number
 }
 
-/** Implemented by `broker/queues/deletion/deleted-queues.ts`. */
+/** Implemented by `broker/queues/deleted-queues.ts`. */
 export interface DeletedQueueHooks {
   /** Runs `remove`, which deletes a share group with queues on these topics, unless the group has active workers. */
   delete<T extends { readonly error: string }>(

@@ -56,6 +56,8 @@ const partitionsPerRequestMax = 1_000
 const leaderWaitMsMax = 2_000
 const configSyncMsMax = 2_000
 const createRetryMs = 20
+const lettersWaitMsMax = 2_000
+const lettersRetryMs = 5
 
 const invalidPosition = failure('INVALID_REQUEST', 'A partition and an offset must be whole numbers of at least 0.')
 
@@ -92,8 +94,26 @@ export class QueueService {
     )
   }
 
-  /** Sums a queue's job counts. Fails if a partition's leader does not respond, because a partial sum would be too low. */
+  /**
+   * Sums a queue's job counts. A job counts as dead once its letter is written. A program that has asked for no letters
+   * does not expect that delay, so the call waits a moment for the broker's own.
+   */
   async info(groupId: string, { topic }: { readonly topic: string }): Promise<Done<QueueInfo>> {
+    const { clock, configOf } = this.#deps
+    let counts = await this.#count(groupId, topic)
+    if (counts.error !== 'NONE' || configOf(groupId).deadLetters?.isOwn !== true) return counts
+    const dead = counts.dead + counts.deadLettersWaiting
+    const untilMs = clock.monotonicMs() + lettersWaitMsMax
+    while (counts.error === 'NONE' && counts.deadLettersWaiting > 0 && counts.deadLetterProblem === null) {
+      if (counts.dead >= dead || clock.monotonicMs() >= untilMs) break
+      await sleep(clock, lettersRetryMs)
+      counts = await this.#count(groupId, topic)
+    }
+    return counts
+  }
+
+  /** Fails if a partition's leader does not respond, because a partial sum would be too low. */
+  async #count(groupId: string, topic: string): Promise<Done<QueueInfo>> {
     const described = await this.describe(groupId, topic)
     if (described.error !== 'NONE') return described
     const { hasBegun } = described

@@ -4,18 +4,24 @@ import type { RequestForwarder } from '../../../engine/api/forward.ts'
 import { nodeApi } from '../../../engine/api/peer-api.ts'
 import type { Storage } from '../../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'
+import type { SharePartitionQueue } from '../../../queues/queue.ts'
 import { bool, int16, string } from '../../../wire/messages/schema.ts'
 import { internalHandler } from '../../request/handler.ts'
-import type { LoadedQueues } from '../loaded-queues.ts'
 
 const findWorkersApi = nodeApi(20_291, 'FindQueueWorkers', { groupId: string }, { errorCode: int16, isActive: bool })
 const findingWorkers = newFeature('Searches for the workers of a queue')
+
+interface LoadedQueue {
+  readonly core: SharePartitionQueue
+  readonly usedAtMs: number
+  readonly activity: { readonly deliveries: number }
+}
 
 export interface ActiveWorkersDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly forwarder: RequestForwarder
-  readonly queues: LoadedQueues
+  readonly queues: { of(groupId: string): Iterable<LoadedQueue> }
   /** Whether a take of the group waits at this node. */
   isWaiting(groupId: string): boolean
 }

@@ -1,3 +1,4 @@
+/** The requests by which any node asks a partition's leader about single jobs (docs/formats/job-handles.md). */
 import { nodeApi } from '../../../engine/api/peer-api.ts'
 import { outcome } from '../../../engine/api/refusals.ts'
 import {

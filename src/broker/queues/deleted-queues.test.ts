@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Offset } from '../../../base/ids.ts'
-import { retryGroupPrefix } from '../../../coordinator/groups/model/internal-groups.ts'
-import { configuredGroupsMax } from '../../../engine/api/group-config-store.ts'
-import { queuesOf } from '../../../services/queues/service.ts'
-import { groupId, ok, QueueWorld, topic } from '../testing/queue-world.ts'
+import type { Offset } from '../../base/ids.ts'
+import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
+import { configuredGroupsMax } from '../../engine/api/group-config-store.ts'
+import { queuesOf } from '../../services/queues/service.ts'
+import { groupId, ok, QueueWorld, topic } from './testing/queue-world.ts'
 
 const gatewayOf = (world: QueueWorld, node = 1) => world.broker(node).gateway('User:ada')
 const open = (world: QueueWorld, id = groupId, node = 1) =>
