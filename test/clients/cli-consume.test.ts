@@ -57,6 +57,26 @@ it('consume --follow prints each record once through a kill of its broker, with 
   assert.equal(await cli.text(['consume', 't', '-g', 'g']), '')
 })
 
+it("consume --group goes on from the group's offsets when its address fails over to a copy", async () => {
+  await using eastDir = await tempDir()
+  await using westDir = await tempDir()
+  await using copy = await Tidelog.start({ dataDir: westDir.path })
+  await new Cli(copy.address).text(['produce', 't', '--create'], 'before\n')
+  await new Cli(copy.address).text(['consume', 't', '-g', 'g'])
+  await copy.kill()
+  await using east = await Tidelog.start({ dataDir: eastDir.path })
+  const cli = new Cli(east.address)
+  await cli.text(['produce', 't', '--create'], 'before\n')
+  const reader = cli.start(['consume', 't', '--follow', '-g', 'g'])
+  await eventually(waitMsMax, 'the first record', () => reader.stdout !== '')
+  await east.kill()
+  await using _west = await Tidelog.start({ dataDir: westDir.path, port: east.port })
+  await cli.text(['produce', 't'], 'after\n')
+  await eventually(waitMsMax, 'the second record', () => reader.stdout.includes('after'))
+  // The new record may come before the command has noticed the other cluster, and then comes again.
+  assert.match(await stop(reader), /^before\n(after\n){1,2}$/)
+})
+
 it('consume skips deleted records and says so, and a group goes on after them', async () => {
   await using broker = await startBroker()
   const cli = new Cli(broker.bootstrap)

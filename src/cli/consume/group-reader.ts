@@ -9,7 +9,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
 import { onAbort } from '../../base/on-abort.ts'
-import type { Cluster } from '../../clients/kafka/connections/cluster.ts'
+import { type Cluster, isNewTopic, type TopicMetadata } from '../../clients/kafka/connections/cluster.ts'
 import { Coordinator } from '../../clients/kafka/connections/coordinator.ts'
 import { type Reporter, retrying } from '../../clients/kafka/core/failures.ts'
 import { unlessAborted, within } from '../../clients/kafka/core/waits.ts'
@@ -70,6 +70,10 @@ class GroupReader {
   readonly #printed = new Map<number, number>()
   /** The writes of this generation that are not committed yet, each with the offset after its last record. */
   #writes: { readonly atMs: number; readonly partition: number; readonly offset: number }[] = []
+  /** The topic from which they were printed. */
+  #source: TopicMetadata | null = null
+  /** All records of a topic that has replaced another are new. */
+  #isReplaced = false
   #committedMs = 0
   #isDone = false
   /** How often the member may still join only to make its last commit. */
@@ -118,7 +122,9 @@ class GroupReader {
     const relocate = (cursor: Cursor, { resumeAt }: Problem) => {
       this.#printed.delete(cursor.partition)
       this.#writes = this.#writes.filter(({ partition }) => partition !== cursor.partition)
-      cursor.seek(resumeAt === 'new topic' ? 'earliest' : fallback)
+      // Only the group's offsets tell where to go on in another topic of this name.
+      if (resumeAt === 'new topic') generation.end()
+      else cursor.seek(fallback)
     }
     try {
       const cursors = await retrying(this.#reporter, ending, () => this.#cursorsOf(generation))
@@ -139,14 +145,23 @@ class GroupReader {
 
   /** Resumes after the records that this command has printed, also if their commit has failed. */
   async #cursorsOf({ coordinator, partitions }: Generation): Promise<Cursor[]> {
-    const committed = partitions.length === 0 ? [] : await committedOffsets(coordinator, partitions)
+    const source = (await this.#client.describe([this.#topic])).get(this.#topic)!
+    if (source instanceof Error) throw source
+    if (this.#source !== null && isNewTopic(this.#source, source)) {
+      this.#printed.clear()
+      this.#isReplaced = true
+    }
+    this.#source = source
+    const places = partitions.map(place => ({ ...place, source }))
+    const committed = places.length === 0 ? [] : await committedOffsets(coordinator, places)
+    const fallback = this.#isReplaced ? 'earliest' : this.#options.fallback
     this.#writes = []
     return partitions.map(({ topic, partition }, at) => {
       const offset = this.#printed.get(partition) ?? -1
       const isAhead = offset > (committed[at]?.offset ?? -1)
       if (isAhead) this.#writes.push({ atMs: performance.now(), partition, offset })
       else this.#printed.delete(partition)
-      const from = isAhead ? offset : (committed[at] ?? this.#options.fallback)
+      const from = isAhead ? offset : (committed[at] ?? fallback)
       const cursor = new Cursor(this.#reporter, topic, partition, from)
       if (!this.#options.follow) cursor.stopAt = 'end'
       return cursor
@@ -190,8 +205,14 @@ class GroupReader {
   async #commit(generation: Generation, untilMs: number): Promise<void> {
     const due = this.#writes.filter(({ atMs }) => atMs <= untilMs)
     const offsets = new Map(due.map(({ partition, offset }) => [partition, offset]))
-    const commits = Array.from(offsets, ([partition, offset]) => ({ topic: this.#topic, partition, offset, epoch: -1 }))
-    if (commits.length > 0) await generation.commit(commits, () => {})
+    const common = { topic: this.#topic, source: this.#source, epoch: -1, isOfTool: true }
+    const commits = Array.from(offsets, ([partition, offset]) => ({ ...common, partition, offset }))
+    try {
+      if (commits.length > 0) await generation.commit(commits, () => {})
+    } catch (error) {
+      // The offsets of a deleted topic are not worth a retry.
+      if (kafkaErrorName(error) !== 'UNKNOWN_TOPIC_ID') throw error
+    }
     this.#writes = this.#writes.filter(({ atMs }) => atMs > untilMs)
   }
 }

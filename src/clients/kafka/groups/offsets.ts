@@ -17,11 +17,14 @@ export interface Committer {
 }
 
 export interface SourcedPartition extends TopicPartition {
-  /** The topic from which the records come. The command line, which is no consumer of this client, leaves it out. */
+  /** The topic from which the records come. */
   readonly source?: TopicMetadata | null
 }
 
-export interface Commit extends SourcedPartition, EpochOffset {}
+export interface Commit extends SourcedPartition, EpochOffset {
+  /** The command line commits only where it has printed, so its offsets must not pass for a consumer's. */
+  readonly isOfTool?: boolean
+}
 
 /** Its offset is -1 while a transaction is changing it. */
 export interface StoredOffset extends Commit {
@@ -85,11 +88,11 @@ export async function commitOffsets(
     isById = producer === undefined && version === commitById.max
     const topics = byTopic(
       commits,
-      ({ partition, offset, epoch, source }: Commit) => ({
+      ({ partition, offset, epoch, source = null, isOfTool }: Commit) => ({
         partitionIndex: partition,
         committedOffset: offset,
         committedLeaderEpoch: epoch,
-        committedMetadata: source === undefined ? '' : ownMetadata(isById ? null : source),
+        committedMetadata: isOfTool ? '' : ownMetadata(isById ? null : source),
       }),
       (name, partitions) => ({ name, partitions, ...(isById && { topicId: ids.get(name)! }) }),
     )
