@@ -1,10 +1,7 @@
 /** Group configs through the handlers, the functions for code inside the broker, and the real engine. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { diskless, keyConcurrency, queues } from '../../base/feature-levels.ts'
-import type { DiskId, NodeId } from '../../base/ids.ts'
 import { brokerConfigs } from '../../config/configs.ts'
-import { newGroups } from '../../engine/api/features.ts'
 import { configuredGroupsMax } from '../../engine/api/group-config-store.ts'
 import { groupConfigOf, setGroupConfigs } from '../../engine/api/group-configs.ts'
 import { MemoryDisk } from '../../io/testing/disk.ts'
@@ -28,9 +25,7 @@ describe('group configs', () => {
       assert.equal((await describeConfigs(node, g))[limit], `7 from 4: 4:group.${limit}=7 5:group.${limit}=5`)
       await alterConfigs(node, g, { [limit]: '8' }, { validateOnly: true })
       await alterConfigs(node, g, { [limit]: null })
-      assert.ok(node.engine.node.metadata.featureLevel < 10)
       await alterConfigs(node, g, { [limit]: '8' })
-      assert.equal(node.engine.node.metadata.featureLevel, queues)
       await node.engine.saveMetadata()
       await alterConfigs(node, g, { 'tidelog.share.order': 'key' })
     }
@@ -102,43 +97,6 @@ describe('group configs', () => {
     const set = async (id: string, value: number | null) => (await setGroupConfigs(deps, id, { [limit]: value }))?.error
     assert.deepEqual(await Promise.all([set('a', 3), set('b', 3)]), [undefined, 'POLICY_VIOLATION'])
     assert.deepEqual([await set('a', 4), await set('a', null), await set('b', 3)], [undefined, undefined, undefined])
-  })
-
-  it('are refused until every node runs a release that supports them', async () => {
-    const kafka = await testBroker()
-    const metadata = kafka.storage.metadata.current!
-    const boot = { nodeId: 2 as NodeId, diskId: 'd'.repeat(32) as DiskId }
-    const register = (incarnation: number, featureLevel: number) => {
-      const before = incarnation - 1
-      const command = {
-        do: 'registerNode',
-        ...boot,
-        confirmed: before,
-        attempted: before,
-        incarnation,
-        featureLevel,
-      } as const
-      return kafka.storage.metadata.propose(command)
-    }
-    assert.ok((await register(1, diskless)).ok)
-    const { applied } = metadata
-    await assert.rejects(
-      alterConfigs(kafka, g, { [limit]: '3' }),
-      /INVALID_REQUEST: .*node 2 runs an earlier release.*Finish the upgrade/,
-    )
-    assert.equal((await kafka.storage.features.requireLevel(newGroups))?.error, 'UNSUPPORTED_VERSION')
-    assert.equal(metadata.applied, applied)
-    assert.ok((await register(2, queues)).ok)
-    assert.equal(await kafka.storage.features.requireLevel(newGroups), null)
-    assert.equal(metadata.featureLevel, queues)
-    const perKey = (value: string) => alterConfigs(kafka, g, { 'tidelog.share.key.concurrency': value })
-    assert.ok((await register(3, keyConcurrency - 1)).ok)
-    await assert.rejects(perKey('3'), /keyConcurrency are not available while node 2 runs an earlier release/)
-    await perKey('0')
-    assert.ok((await register(4, keyConcurrency)).ok)
-    assert.equal(metadata.featureLevel, queues)
-    await perKey('3')
-    assert.equal(metadata.featureLevel, keyConcurrency)
   })
 
   it('reach every node of a cluster, and concurrent changes are both applied', async () => {

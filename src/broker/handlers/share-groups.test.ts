@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { FencedQueue } from '../../coordinator/groups/share/queue-store.ts'
-import { newGroups } from '../../engine/api/features.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { Access } from '../access/api-permissions.ts'
 import { passing, ScriptedBrokers } from '../testing/scripted-brokers.ts'
@@ -131,7 +130,6 @@ describe('share group members', () => {
     for (const memberEpoch of [-1, 3])
       assert.equal(errorIn(await shareHeartbeat(node, { memberEpoch })), 'GROUP_ID_NOT_FOUND')
     assert.equal(errorIn(await described(node)), 'GROUP_ID_NOT_FOUND')
-    assert.equal(node.storage.features.has(newGroups), false)
   })
 })
 
@@ -156,14 +154,10 @@ describe('a group id', () => {
   test('that has committed consumer offsets cannot be used for a share group', async () => {
     const { node, store, first } = await scene()
     assert.equal(await commit(node), 'NONE')
-    for (const hasLevel of [false, true]) {
-      assert.equal(errorIn(await shareHeartbeat(node)), 'GROUP_ID_NOT_FOUND')
-      assert.equal(errorIn(await described(node)), 'GROUP_ID_NOT_FOUND')
-      assert.equal(await alter(node, 0, 0), 'GROUP_ID_NOT_FOUND')
-      assert.equal(await deleteOffsets(node), 'GROUP_ID_NOT_FOUND')
-      assert.equal(node.storage.features.has(newGroups), hasLevel)
-      await node.storage.features.requireLevel(newGroups)
-    }
+    assert.equal(errorIn(await shareHeartbeat(node)), 'GROUP_ID_NOT_FOUND')
+    assert.equal(errorIn(await described(node)), 'GROUP_ID_NOT_FOUND')
+    assert.equal(await alter(node, 0, 0), 'GROUP_ID_NOT_FOUND')
+    assert.equal(await deleteOffsets(node), 'GROUP_ID_NOT_FOUND')
     assert.equal((await store.load('g', { ...first, leaderEpoch: 0, start: null })).error, 'GROUP_ID_NOT_FOUND')
   })
 })

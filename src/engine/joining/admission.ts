@@ -5,7 +5,6 @@ import { whyNoId } from '../../cluster/peer-records.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { Node } from '../../node/node.ts'
 import { anyNode, type JoinResponse, type PeerAddress } from '../../wire/peer-join.ts'
-import { nodesText } from '../api/cluster-findings.ts'
 import { isUndecided } from '../api/faults.ts'
 
 export interface Admitter {
@@ -101,11 +100,4 @@ export function runningNode(nodeId: NodeId): JoinResponse {
     is: 'refused',
     why: `node ${nodeId} is running; stop it before it is replaced, or leave out --node-id to add a node`,
   }
-}
-
-export function oldRelease(nodeIds: readonly NodeId[]): JoinResponse {
-  if (nodeIds.length === 0) return { is: 'wait', why: 'the cluster is being upgraded' }
-  const sorted = nodeIds.toSorted((a, b) => a - b)
-  const verb = sorted.length === 1 ? 'runs' : 'run'
-  return { is: 'refused', why: `${nodesText(sorted)} ${verb} a release that cannot add nodes; upgrade all nodes first` }
 }
