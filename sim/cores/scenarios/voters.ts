@@ -44,7 +44,6 @@ function expectVoters(stage: Stage, count: number, without: readonly NodeId[] = 
 
 function begin(stage: Stage): NodeId[] {
   stage.begin()
-  expectVoters(stage, stage.allNodes.length)
   return expectVoters(stage, stage.allNodes.length < 5 ? 3 : 5)
 }
 

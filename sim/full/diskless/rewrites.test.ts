@@ -149,8 +149,9 @@ test('a compacted topic moves to the object store when tiered storage is enabled
 const tiered = { 'remote.storage.enable': 'true', 'retention.ms': '-1' }
 
 /** Seals 17 segments with transactions across their borders, and returns what is committed. */
-async function writeSlowly(cluster: Cluster): Promise<string> {
+async function writeSlowly(cluster: Cluster, beforeMergeIsDue = async () => {}): Promise<string> {
   for (let i = 0; i < 17; i++) {
+    if (i === 12) await beforeMergeIsDue()
     await cluster.write('k', String(i), inTransaction(1, i))
     if (i % 3 === 2 || i === 16) await cluster.end(1, i % 6 === 2)
     await cluster.seal()
@@ -177,12 +178,14 @@ test('merged segments of a tiered topic keep their replicas, so disabling tiered
 test('segments without local replicas are merged in the object store, even while a node is down', async () => {
   using cluster = new Cluster(false)
   await cluster.begin(tiered)
-  const shown = await writeSlowly(cluster)
   const absent = (cluster.partition.leader % 3) + 1
-  await cluster.run.pass(1000)
-  cluster.run.kill(absent)
-  await cluster.run.pass(5000)
-  await cluster.configure({ 'local.retention.ms': '0' })
+  const shown = await writeSlowly(cluster, async () => {
+    await cluster.run.pass(1000)
+    cluster.run.kill(absent)
+    await cluster.run.pass(5000)
+    await cluster.configure({ 'local.retention.ms': '0' })
+    await cluster.until('the first is only in the store', () => cluster.sealed[0]?.complete?.length === 0)
+  })
   await cluster.until('16 have become one', () => cluster.sealed.length === 2)
   assert.deepEqual(cluster.sealed[0]?.replicas, [])
   cluster.run.start(absent)
@@ -255,13 +258,14 @@ test('a low-traffic topic is compacted when it has many segments, even below its
 for (const [kind, local] of Object.entries({ with: '-2', without: '0' })) {
   test(`a lost object does not block the merging of later segments ${kind} local replicas`, async () => {
     using cluster = new Cluster(false)
-    await cluster.begin({ ...tiered, 'local.retention.ms': local, 'tidelog.segment.records': '2' })
+    await cluster.begin({ ...tiered, 'local.retention.ms': local, 'tidelog.segment.records': '1' })
     for (const value of '12345') {
       await cluster.write('k', value)
       await cluster.seal()
     }
     await cluster.run.pass(3000)
     cluster.bucket.lose(String([...cluster.bucket.objects.keys()].find(key => parsePartitionKey(key)?.base === 0)))
+    await cluster.configure({ 'tidelog.segment.records': '2' })
     await cluster.until('the second pair is merged', () => String(cluster.sealed.map(({ base }) => base)) === '0,1,2,4')
   })
 }
@@ -269,7 +273,7 @@ for (const [kind, local] of Object.entries({ with: '-2', without: '0' })) {
 for (const [kind, local] of Object.entries({ with: '-2', without: '0' })) {
   test(`merging segments ${kind} local replicas preserves the log start offset and lookups by timestamp`, async () => {
     using cluster = new Cluster(false)
-    await cluster.begin({ ...tiered, 'local.retention.ms': local, 'tidelog.segment.records': '6' })
+    await cluster.begin({ ...tiered, 'local.retention.ms': local, 'tidelog.segment.records': '2' })
     const times: number[] = []
     for (let i = 0; i < 8; i++) {
       times.push(cluster.run.scheduler.wallMs)
@@ -279,6 +283,7 @@ for (const [kind, local] of Object.entries({ with: '-2', without: '0' })) {
     }
     await cluster.finish(cluster.partition.deleteRecords(1 as Offset))
     await cluster.run.pass(3000)
+    await cluster.configure({ 'tidelog.segment.records': '6' })
     await cluster.until('three have become one', () => cluster.sealed.length === 2 && cluster.isTidy)
     await cluster.moveLeader()
     const offsets = []
