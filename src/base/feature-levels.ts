@@ -1,4 +1,7 @@
-/** The feature levels (docs/upgrading.md). A cluster finalizes a level before it stores what earlier releases would misread. */
+/**
+ * The feature levels (docs/upgrading.md). A cluster finalizes a level before it stores what earlier releases would
+ * misread. Those up to `floorLevel` are named only for the replay of old metadata, which must not change.
+ */
 import { TidelogError } from './errors.ts'
 
 /** The initial feature level. A command needs only this level unless its entry in `commandTables` names another. */
@@ -41,11 +44,6 @@ export const diskless = 11
  * releases would drop.
  */
 export const queues = 12
-/**
- * A node that supports this feature level accepts requests that other nodes forward (`broker/relay/`). The cluster need
- * not have finalized the level.
- */
-export const forwarding = 13
 /** The feature level for restoring lost segments from a data directory that rejoins the cluster. */
 export const rejoins = 13
 /**
@@ -61,8 +59,6 @@ export const links = 13
 export const schemaRegistry = 13
 /** The feature level for merging the segments of tiered topics, and those that compaction has emptied. */
 export const merges = 14
-/** The feature level for copied batches with timestamps beyond 2^53. Earlier releases could not seal their segments. */
-export const hugeTimestamps = 14
 /** The feature level for leases that are longer than earlier releases wait. */
 export const longLeases = 15
 /** The feature level for the GUIDs of imported schemas, which earlier releases would drop. */
@@ -77,12 +73,8 @@ export const lostObjects = 15
 export const longestReplicas = 15
 /** The feature level for the cuts of partitions that have lost their tails, and for commits that name a cut. */
 export const recordedCuts = 16
-/** The feature level for cancelling running jobs, whose mark earlier releases would take for a delivery count. */
-export const cancelledLocks = 16
 /** The feature level for the audit topic, which earlier releases would let clients write, and for audited reads. */
 export const auditTrail = 16
-/** The feature level for limits on the running jobs of each key, which earlier releases would ignore. */
-export const keyConcurrency = 16
 /** The feature level for storing which of a user's two credentials was set last. */
 export const passwordOrder = 16
 /** The feature level for Iceberg tables, which earlier releases would neither write nor keep records for. */
@@ -93,8 +85,6 @@ export const schemaValidation = 16
 export const exactCuts = 17
 /** The feature level for the columns and configs of tables that release 0.7.0 would write wrongly or ignore. */
 export const tableColumns = 17
-/** The feature level for storing how many partitions a topic had when a share group began to read it. */
-export const addedPartitions = 17
 /** The feature level for ACLs whose host is a subnet, which earlier releases would ignore. */
 export const subnetAcls = 17
 /**

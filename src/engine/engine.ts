@@ -78,7 +78,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   readonly metadata: MetadataStore = new MetadataStore(this, () => this.#node?.metadata ?? null)
   readonly features = new Features(this.metadata)
   readonly brokerConfigs = new BrokerConfigStore(this.metadata)
-  readonly groupConfigs = new GroupConfigStore(this.metadata, this.features)
+  readonly groupConfigs = new GroupConfigStore(this.metadata)
   readonly recovery: DisasterRecovery
   readonly restore: RestoreSettler
   /** Null for a standalone node. */

@@ -1,5 +1,5 @@
 /** Tells whether the cluster can use a feature, and raises the feature level when a feature is first used. */
-import { floorLevel, kafka44, queues, releaseLevel } from '../../base/feature-levels.ts'
+import { floorLevel, kafka44, releaseLevel } from '../../base/feature-levels.ts'
 import type { MetadataStore } from './metadata-store.ts'
 import { outdatedNodes } from './propose-at-level.ts'
 
@@ -21,13 +21,7 @@ export interface Feature {
 /** A feature of this release. Keep the result in a constant, and pass that to `requireLevel`. */
 export const newFeature = (name: string): Feature => ({ level: releaseLevel, name })
 
-export const newGroups: Feature = {
-  level: queues,
-  name: 'Queues, group configs and the consumer, share and streams group protocols',
-}
-
 export const newConfigs: Feature = { level: kafka44, name: 'The configs that are new in Kafka 4.4' }
-export const newVersions: Feature = { level: kafka44, name: 'The request versions of Kafka 4.4' }
 
 export class Features {
   readonly #metadata: MetadataStore

@@ -3,13 +3,10 @@
  * metadata, so every node has the configs of all groups.
  */
 
-import { jobs, keyConcurrency } from '../../base/feature-levels.ts'
 import type { TopicId } from '../../base/ids.ts'
-import { isNewInKafka44 } from '../../cluster/commands.ts'
 import { type GroupConfigRecord, StoredGroupConfigs } from '../../cluster/group-configs.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import { queueMark } from '../../config/queue-defaults.ts'
-import { type Feature, type Features, type LevelRefusal, newConfigs, newGroups } from './features.ts'
 import type { MetadataStore } from './metadata-store.ts'
 
 type Configs = ReadonlyMap<string, string>
@@ -42,17 +39,6 @@ export interface GroupConfigChange<Refusal> {
   readonly onChanged?: (before: Configs, after: Configs) => void
 }
 
-const deliveryLimits: Feature = { level: jobs, name: 'Pauses and rate limits of queues' }
-const keyLimits: Feature = { level: keyConcurrency, name: 'Queues with keyConcurrency' }
-
-/** The feature that the configs require, because a leader of an earlier release would ignore a pause or a limit. */
-function featureOf(configs: Configs): Feature {
-  if (configs.keys().some(isNewInKafka44)) return newConfigs
-  if (Number(configs.get('tidelog.share.key.concurrency')) > 0) return keyLimits
-  const isPaused = configs.get('tidelog.share.paused')?.toLowerCase() === 'true'
-  return isPaused || Number(configs.get('tidelog.share.rate.max')) > 0 ? deliveryLimits : newGroups
-}
-
 /** The entry among a group's configs that says when its queue was deleted. Clients can neither see nor set it. */
 const deletedMark = 'tidelog.deleted.ms'
 
@@ -80,11 +66,9 @@ const nothingStored = new StoredGroupConfigs(() => {})
 export class GroupConfigStore {
   deletedQueues: DeletedQueueHooks | null = null
   readonly #metadata: MetadataStore
-  readonly #features: Features
 
-  constructor(metadata: MetadataStore, features: Features) {
+  constructor(metadata: MetadataStore) {
     this.#metadata = metadata
-    this.#features = features
   }
 
   /** The group's config overrides according to this node's metadata. Returns the same object until they change. */
@@ -114,10 +98,7 @@ export class GroupConfigStore {
     return this.overrides(groupId).get(queueMark) === 'deleted'
   }
 
-  /**
-   * Returns null once the new overrides are durable and applied on this node. A change without effect does not raise
-   * the feature level.
-   */
+  /** Returns null once the new overrides are durable and applied on this node. */
   async change<Refusal extends { readonly error: string }>(
     groupId: string,
     { apply, validateOnly = false, onChanged }: GroupConfigChange<Refusal>,
@@ -136,13 +117,8 @@ export class GroupConfigStore {
       if ('error' in after) return after
       const next = withMarksOf(stored, after)
       if (areEqual(stored, next)) return null
-      const feature = featureOf(after)
-      const refusal =
-        (before.size === 0 ? this.#whyNoNewGroup(groupId) : null) ??
-        asConfigRefusal(this.#features.whyOutdated(feature))
+      const refusal = before.size === 0 ? this.#whyNoNewGroup(groupId) : null
       if (refusal !== null || validateOnly) return refusal
-      const withoutLevel = asConfigRefusal(await this.#features.requireLevel(feature))
-      if (withoutLevel !== null) return withoutLevel
       if (before.size === 0 && this.#isFull) {
         if (await this.deletedQueues?.makeRoom()) continue
         return noRoomYet
@@ -244,15 +220,6 @@ function withMarksOf(stored: Configs, configs: Configs): Configs {
   if (!stored.has(queueMark)) return configs
   if (configs.size === 0) return new Map([...stored].filter(([name]) => isMark(name)))
   return new Map(configs).set(queueMark, 'true')
-}
-
-/**
- * Converts a feature level error to the error of a config change. Avoids UNSUPPORTED_VERSION, because kafka-configs
- * would replace its message with one about the API version.
- */
-function asConfigRefusal(refusal: LevelRefusal | null): GroupConfigRefusal | null {
-  if (refusal === null) return null
-  return refusal.error === 'UNSUPPORTED_VERSION' ? { error: 'INVALID_REQUEST', message: refusal.message } : undecided
 }
 
 const undecided: GroupConfigRefusal = {
