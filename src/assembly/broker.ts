@@ -388,6 +388,7 @@ function cursorGateway(deps: GatewayDeps, local: StandaloneRouting): CursorGatew
     committed: (groupId, topic) => here.committed(groupId, topic),
     commit: (...place) => here.commit(...place),
     joined: groupId => here.joined(groupId),
+    offsetsRetention: () => here.offsetsRetention(),
   }
 }
 

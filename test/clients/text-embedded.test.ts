@@ -4,6 +4,7 @@ import { describe, it } from 'node:test'
 import { startBroker } from '../../src/index.ts'
 import { TextClient } from '../support/text-client.ts'
 
+const dayMs = 86_400_000
 const portOf = (address: string | null) => Number(address?.split(':').at(-1))
 
 describe('an embedded broker', () => {
@@ -17,6 +18,24 @@ describe('an embedded broker', () => {
     assert.equal(await client.say('GET t'), 'ERR unknown topic t')
     for (const command of ['REGISTER t', 'PUT t x']) assert.equal(await client.say(command), 'OK')
     assert.deepEqual([await client.say('GET t'), await client.say('GET t')], ['OK x', 'EMPTY'])
+  })
+
+  it('keeps the cursor of a group that polls a quiet topic, without a commit for each poll', async () => {
+    await using broker = await startBroker({ text: true, now: new Date('2030-01-01T12:00:00Z') })
+    await using client = await TextClient.connect(portOf(broker.text))
+    const commits = () =>
+      broker.engine.topicByName('__consumer_offsets')?.partitions.reduce((sum, one) => sum + one.highWatermark, 0) ?? 0
+    await broker.createTopic('t', { configs: { 'retention.ms': -1 } })
+    assert.equal(await client.say('PUT t a'), 'OK')
+    for (const group of ['polling', 'gone']) assert.equal(await client.say(`GET t ${group}`), 'OK a')
+    for (let day = 1; day <= 10; day++) {
+      await broker.clock.advance(dayMs)
+      assert.equal(await client.say('GET t polling'), 'EMPTY', `on day ${day}`)
+    }
+    const before = commits()
+    for (let poll = 0; poll < 50; poll++) assert.equal(await client.say('GET t polling'), 'EMPTY')
+    assert.ok(commits() <= before + 1, 'only the commit of the last day may still arrive')
+    assert.equal(await client.say('GET t gone'), 'OK a')
   })
 
   it('does not share its text listener or topics with another embedded broker', async () => {

@@ -491,6 +491,11 @@ export class Gateway {
     }
   }
 
+  /** How long a group without members keeps an offset after its commit, and the time by which that is counted. */
+  offsetsRetention(): { readonly retentionMs: number; readonly nowMs: number } {
+    return { retentionMs: this.#deps.configs.settings.offsetsRetentionMs, nowMs: this.#deps.clock.nowMs() }
+  }
+
   /** Reports whether a group has members. If it does, only they may commit its offsets. */
   joined(groupId: string): Promise<Done<{ readonly isJoined: boolean }>> {
     return this.#attempt('joined', async () => {

@@ -9,9 +9,12 @@
  *
  * Another client, such as a reset tool, may also commit for the group. The cursor notices that at its next check of the
  * committed offset, and moves there.
+ *
+ * A committed offset expires unless it is committed again, so a check also renews it from time to time.
  */
 import { advance, type Offset, type TopicId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
+import { isInternalGroup } from '../../coordinator/groups/model/internal-groups.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
@@ -22,7 +25,10 @@ import type { OffsetBounds } from '../gateway/routing.ts'
 import type { AheadHolder, ReadAheadBudget } from './read-ahead.ts'
 
 /** The gateway methods that cursors use. */
-export type CursorGateway = Pick<Gateway, 'topic' | 'marksHere' | 'marks' | 'read' | 'committed' | 'commit' | 'joined'>
+export type CursorGateway = Pick<
+  Gateway,
+  'topic' | 'marksHere' | 'marks' | 'read' | 'committed' | 'commit' | 'joined' | 'offsetsRetention'
+>
 
 export interface CursorDeps {
   readonly gateway: CursorGateway
@@ -77,6 +83,8 @@ const readRecordsMax = 1000
 /** Estimated memory overhead of a record, in addition to its key and value. */
 const recordOverheadBytes = 200
 const retryMs = 1_000
+/** How often an unchanged offset is committed again within `offsets.retention.minutes`, at most. */
+const renewalsMax = 100
 /**
  * Maximum number of remembered offsets that were sent but not committed. Records beyond it are delivered again if
  * another node takes over.
@@ -126,6 +134,9 @@ export class PartitionCursor implements AheadHolder {
    * committed offset was set by another client.
    */
   #ours = new Set<Offset | null>()
+  /** When this cursor last began a commit that succeeded. */
+  #committedAtMs = Number.NEGATIVE_INFINITY
+  #isRenewalDue = false
   #isChecking = false
   #committing: Offset | null = null
   #commits: Promise<void> = Promise.resolve()
@@ -161,6 +172,18 @@ export class PartitionCursor implements AheadHolder {
   endCheck(found: Offset | null, { logStartOffset }: PartitionStore): void {
     if (!this.#isPlaced || !this.#ours.has(found)) this.#place(found, logStartOffset)
     this.abandonCheck()
+    if (found !== null) this.#renewIfDue()
+  }
+
+  #renewIfDue(): void {
+    const { gateway, groupId } = this.#deps
+    if (isInternalGroup(groupId) || this.#committing !== null) return
+    const { retentionMs, nowMs } = gateway.offsetsRetention()
+    if (Math.abs(nowMs - this.#committedAtMs) < retentionMs / renewalsMax) return
+    this.#isRenewalDue = true
+    this.#commitSoon()
+    // Only a check may start a renewal. A later one could undo the commit of another client.
+    this.#isRenewalDue = false
   }
 
   abandonCheck(): void {
@@ -318,12 +341,17 @@ export class PartitionCursor implements AheadHolder {
 
   #commitSoon(): void {
     if (this.#committing !== null || this.#retry !== null || this.#isClosed) return
-    if (this.#isPlaced && this.#target() !== this.#committed) this.#commits = this.#commitOn()
+    if (this.#needsCommit()) this.#commits = this.#commitOn()
+  }
+
+  #needsCommit(): boolean {
+    return this.#isPlaced && (this.#isRenewalDue || this.#target() !== this.#committed)
   }
 
   /** Commits until the committed offset reaches the target. Records sent during one commit go into the next. */
   async #commitOn(): Promise<void> {
-    while (this.#isPlaced && !this.#hasLeft && this.#target() !== this.#committed) {
+    while (!this.#hasLeft && this.#needsCommit()) {
+      const beganMs = this.#deps.gateway.offsetsRetention().nowMs
       const target = this.#target()
       this.#committing = target
       this.#ours.add(target)
@@ -331,6 +359,7 @@ export class PartitionCursor implements AheadHolder {
       this.#committing = null
       if (outcome === 'done') {
         this.#committed = target
+        this.#committedAtMs = beganMs
         for (const offset of this.#sent) if (offset < target) this.#sent.delete(offset)
         if (!this.#isChecking) this.#ours = new Set([target])
       } else if (outcome === 'again') {

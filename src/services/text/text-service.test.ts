@@ -50,6 +50,7 @@ function bindAll(gateway: CursorGateway, commit: CursorGateway['commit']): Curso
     read: ask => gateway.read(ask),
     committed: (groupId, topic) => gateway.committed(groupId, topic),
     joined: groupId => gateway.joined(groupId),
+    offsetsRetention: () => gateway.offsetsRetention(),
     commit,
   }
 }
