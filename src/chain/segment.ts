@@ -137,6 +137,14 @@ export interface Partition {
   readonly movedFrom: readonly NodeId[]
   /** Where the partition has lost its tail, oldest first (`chain/cuts.ts`). Absent if it never has. */
   readonly cuts?: readonly Cut[]
+  /** Absent until the text protocol has shown the numbers of the segments (`chain/numbering.ts`). */
+  readonly numbering?: Numbering
+}
+
+/** Consecutive segment numbers from `first` on, each with the offset at which it begins. */
+export interface Numbering {
+  readonly first: number
+  readonly bases: readonly Offset[]
 }
 
 export interface Cut {

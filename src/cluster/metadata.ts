@@ -18,6 +18,7 @@
 import { firstFeatureLevel, tooNew } from '../base/feature-levels.ts'
 import type { DiskId, NodeId, TopicId } from '../base/ids.ts'
 import { unreachable } from '../base/invariant.ts'
+import { numberingOf, withNumbersUpdated } from '../chain/numbering.ts'
 import { type Partition, type PartitionId, type PartitionKey, partitionKey, type Replica } from '../chain/segment.ts'
 import { wantedOf } from './assignment.ts'
 import { configureBrokers, noBrokerConfigs } from './broker-configs.ts'
@@ -306,7 +307,7 @@ export class Metadata implements MetadataState {
       const after = change(before, index)
       if (after === before) return before
       const changed = {
-        ...this.#withCut(before, after),
+        ...this.#withEffects(before, after),
         version: before.version + 1,
         config: wantedOf(topic, after.assignment),
       }
@@ -332,7 +333,7 @@ export class Metadata implements MetadataState {
       const partitions = [...topic.partitions]
       for (const { id, partition } of some) {
         const before = partitions[id.index] as Partition
-        const after = { ...this.#withCut(before, partition), version: before.version + 1 }
+        const after = { ...this.#withEffects(before, partition), version: before.version + 1 }
         partitions[id.index] = after
         this.#touch(id, before, after)
       }
@@ -410,6 +411,8 @@ export class Metadata implements MetadataState {
         return unassignReplicas(this, command)
       case 'deleteTopic':
         return this.#deleteTopic(command.topicId)
+      case 'numberSegments':
+        return this.#numberSegments(command.topicId)
       case 'purgeTopic':
         return this.#purgeTopic(command.topicId)
       case 'rollOneCopy':
@@ -537,7 +540,7 @@ export class Metadata implements MetadataState {
     if (!changed.ok) return changed
     if (changed.takesSegmentId) this.nextSegmentId++
     if (changed.partition !== partition) {
-      const after = this.#withCut(partition, changed.partition)
+      const after = this.#withEffects(partition, changed.partition)
       // Bypass `#setTopic`, because only the partition's part of the checksum changes.
       this.topics.set(topic.id, { ...topic, partitions: topic.partitions.with(ref.partition, after) })
       this.#touch({ topicId: topic.id, index: ref.partition }, partition, after)
@@ -545,8 +548,21 @@ export class Metadata implements MetadataState {
     return done(changed.value)
   }
 
-  #withCut(before: Partition, after: Partition): Partition {
-    return withCutIfDue(this, this.#command, before, after)
+  #withEffects(before: Partition, after: Partition): Partition {
+    return withNumbersUpdated(before, withCutIfDue(this, this.#command, before, after))
+  }
+
+  #numberSegments(topicId: TopicId): Outcome {
+    const topic = this.topics.get(topicId)
+    if (topic === undefined || topic.isDeleting) return refused('UNKNOWN', 'there is no such topic')
+    const unnumbered = [...topic.partitions.entries()].filter(([, { numbering }]) => numbering === undefined)
+    this.putPartitions(
+      unnumbered.map(([index, one]) => ({
+        id: { topicId, index },
+        partition: { ...one, numbering: numberingOf(one) },
+      })),
+    )
+    return done()
   }
 
   #allocateProducerIds(count: number): Outcome {

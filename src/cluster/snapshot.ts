@@ -152,6 +152,8 @@ const topicTable = struct({
       assignment: tagged(0, 1, array(nodeId), []),
       movedFrom: tagged(1, 1, array(nodeId), []),
       cuts: tagged(2, 1, array(struct({ leaderEpoch, offset })), []),
+      /** At most one. */
+      numberings: tagged(3, 1, array(struct({ first: int64, bases: array(offset) })), []),
     }),
   ),
 })
@@ -373,6 +375,7 @@ function draftOf(metadata: Metadata): StateDraft {
       partitions: lazily(topic.partitions, partition => ({
         ...partition,
         chain: lazily(partition.chain, fromSegment),
+        numberings: partition.numbering === undefined ? [] : [partition.numbering],
       })),
     })),
     outcomes: [...metadata.outcomes].map(([requestId, outcome]) =>
@@ -550,7 +553,9 @@ function toPartition(row: StateBody['topics'][number]['partitions'][number], con
   const { version, nextEpoch, leaderEpoch, logStartOffset, assignment, movedFrom, cuts } = row
   const chain = row.chain.map(toSegment)
   const partition = { version, nextEpoch, leaderEpoch, logStartOffset, chain, config, assignment, movedFrom }
-  return cuts.length === 0 ? partition : { ...partition, cuts }
+  const [numbering] = row.numberings
+  const numbered = numbering === undefined ? partition : { ...partition, numbering }
+  return cuts.length === 0 ? numbered : { ...numbered, cuts }
 }
 
 function toOutcome({ ok, value, error, message }: StateBody['outcomes'][number]): Outcome {

@@ -210,6 +210,8 @@ function digestOfPartition({ topicId, index }: PartitionId, partition: Partition
   // Releases without assignments compute the same checksum as long as there are none.
   if (assignment.length > 0) digest = mixAll(mixAll(digest, assignment), [-1, ...movedFrom])
   for (const cut of partition.cuts ?? []) digest = mixAll(digest, [cut.leaderEpoch, cut.offset])
+  if (partition.numbering !== undefined)
+    digest = mixAll(mix(digest, partition.numbering.first), partition.numbering.bases)
   return digest
 }
 

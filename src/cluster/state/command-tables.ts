@@ -20,6 +20,7 @@ import {
   namedReplicas,
   queues,
   rejoins,
+  releaseLevel,
   repairs,
   restoredChains,
   schemaRegistry,
@@ -460,6 +461,8 @@ export const commandTables = {
   configureSubject: row(123, 'ConfigureSubject', registryCommands.configureSubject, 0, schemaRegistry),
   /** Sets the length of new leases (`node-changes.ts`). */
   setLeaseLength: row(124, 'SetLeaseLength', { version: int64, newMs: int32 }, 0, longLeases),
+  /** From now on, the topic's partitions store the segment numbers of the text protocol (`chain/numbering.ts`). */
+  numberSegments: row(115, 'NumberSegments', { topicId: uuid }, 0, releaseLevel),
   /** `action` is `resize`, `beginRemoval` or `endRemoval` (`tables/records.ts`). */
   changeTable: row(126, 'ChangeTable', { topicId: uuid, name: string, action: string, bytes: int64 }, 0, tables),
   /**

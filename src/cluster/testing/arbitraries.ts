@@ -380,6 +380,8 @@ export function commandFor(metadata: Metadata, step: Step): Command {
       const assignments = pick % 5 === 0 ? [{ partition: count, nodes: replicas.map(({ nodeId }) => nodeId) }] : []
       return { do: what, topicId, version, total, placements, nowMs: pick, assignments }
     }
+    case 'numberSegments':
+      return { do: what, topicId }
     case 'unassignReplicas':
       return { do: what, topicId, version: (topic?.version ?? 0) + Math.max(off, 0) }
     case 'assignReplicas': {

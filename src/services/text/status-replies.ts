@@ -2,11 +2,13 @@
  * Builds the JSON replies of `STATE` and `METRICS`. tidelog implements the text protocol of the Walrus log, so Walrus's
  * JSON keys come first with their original meaning, followed by tidelog's own. A value that is not known is null.
  */
-import type { LogIndex, NodeId } from '../../base/ids.ts'
+import type { LogIndex, NodeId, Offset } from '../../base/ids.ts'
+import { numberAt } from '../../chain/numbering.ts'
+import type { Numbering } from '../../chain/segment.ts'
 import type { RaftStatus } from '../../cluster/raft-status.ts'
-import type { SegmentFacts } from '../../engine/api/storage.ts'
 import { type PartitionView, unknownUnless } from '../gateway/leader-offsets.ts'
 import type { Voter } from '../gateway/routing.ts'
+import { oldestPosition } from './positions.ts'
 
 /**
  * Limits on tidelog's own keys in `STATE`: the first `partitionsMax` partitions, and the newest `segmentsMax` segments
@@ -28,44 +30,53 @@ export interface NodeFacts {
   readonly addressOf: (nodeId: NodeId) => string | null
 }
 
-/** Returns the readable segments, oldest first. The text protocol numbers them from 1. */
-export function chainOf(partition: PartitionView): readonly SegmentFacts[] {
-  return partition.segments().filter(({ state }) => state !== 'deleting')
+export interface NumberedPartition {
+  readonly view: PartitionView
+  /** Whether the view is the leader's. */
+  readonly isKnown: boolean
+  readonly numbering: Numbering
 }
 
 /** Builds the `STATE` reply from a topic's first partitions. `count` is its total number of partitions. */
-export function stateOf(
-  partitions: readonly PartitionView[],
-  count: number,
-  isKnown: (view: PartitionView) => boolean,
-): object {
-  const first = partitions[0] as PartitionView
-  const chain = chainOf(first)
-  const numbered = chain.map((segment, i) => [String(i + 1), segment] as const)
-  const sealed = numbered.flatMap(([number, { base, end }]) => (end === null ? [] : [[number, end - base] as const]))
+export function stateOf(partitions: readonly NumberedPartition[], count: number): object {
+  const { view, numbering } = partitions[0] as NumberedPartition
+  const { first, bases } = numbering
+  const chain = view.segments()
+  const sealed = bases.slice(1).map((end, i) => [first + i, end - (bases[i] as Offset)])
+  // A merged segment has one writer for all its numbers.
+  let at = 0
+  const writers = bases.map((base, i) => {
+    while ((chain[at + 1]?.base ?? Number.POSITIVE_INFINITY) <= base) at++
+    return [first + i, chain[at]?.writer ?? null]
+  })
   return {
-    current_segment: chain.length,
-    leader_node: first.leader,
-    last_sealed_entry_offset: sealed.reduce((sum, [, count]) => sum + count, 0),
+    current_segment: first + bases.length - 1,
+    leader_node: view.leader,
+    last_sealed_entry_offset: bases.at(-1) ?? 0,
     sealed_segments: Object.fromEntries(sealed),
-    segment_leaders: Object.fromEntries(numbered.map(([number, { writer }]) => [number, writer])),
+    segment_leaders: Object.fromEntries(writers),
     partition_count: count,
-    partitions: partitions.map(view => ({ ...partitionState(view), ...unknownUnless(isKnown(view)) })),
+    partitions: partitions.map(partitionState),
   }
 }
 
-function partitionState(partition: PartitionView) {
-  const chain = chainOf(partition)
+function partitionState({ view: partition, isKnown, numbering }: NumberedPartition) {
+  const [oldestBase = 0 as Offset] = numbering.bases
+  const chain = partition.segments().filter(({ end }) => end === null || end > oldestBase)
   const leftOut = Math.max(chain.length - segmentsMax, 0)
+  const oldest = oldestPosition(numbering, partition.logStartOffset)
   return {
+    ...unknownUnless(isKnown),
     partition: partition.index,
     leader: partition.leader,
     leader_epoch: partition.leaderEpoch,
     log_start_offset: partition.logStartOffset,
     high_watermark: partition.highWatermark,
+    oldest_segment: oldest.segment,
+    oldest_offset: oldest.offset,
     left_out: leftOut,
-    segments: chain.slice(leftOut).map((segment, i) => ({
-      segment: leftOut + i + 1,
+    segments: chain.slice(leftOut).map(segment => ({
+      segment: Math.max(numberAt(numbering, segment.base), numbering.first),
       id: segment.id,
       base: segment.base,
       end: segment.end,

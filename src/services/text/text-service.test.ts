@@ -257,6 +257,37 @@ describe('the commands of the text protocol', () => {
     assert.deepEqual(found, ['OK 1 0', 'OK 2 1', 'EMPTY', 'OK 1 2', 'OK 2 3', 'OK 1 4', 'EMPTY'])
   })
 
+  it('include FETCH, whose positions outlast deletions and restarts, and which names the oldest that remains', async () => {
+    const disk = new MemoryDisk()
+    const trim = async ({ node }: Rig, to: number) => {
+      const topics = [{ name: 't', partitions: [{ partitionIndex: 0, offset: to }] }]
+      await node.ask(apis.deleteRecords, 2, { topics, timeoutMs: 1000 })
+    }
+    {
+      await using one = await rig(disk)
+      await one.say('REGISTER t')
+      const { id } = one.node.engine.topicByName('t') ?? assert.fail()
+      for (let i = 0; i < 7; i++) {
+        await one.say(`PUT t ${i}`)
+        if (i % 2 === 1) await one.node.engine.seal(id, 0)
+      }
+      assert.equal(await one.say('FETCH t 3 0'), 'OK 1 4')
+      await trim(one, 2)
+      assert.equal(await one.say('FETCH t 3 1'), 'OK 2 5')
+    }
+    await using one = await rig(disk)
+    await trim(one, 3)
+    const found = []
+    for (const at of ['1 1', '2 0', '2 1', '3 1', '4 0', '5 0']) found.push(await one.say(`FETCH t ${at}`))
+    const deleted = 'ERR position deleted, the oldest is 2 1'
+    assert.deepEqual(found, [deleted, deleted, 'OK 2 3', 'OK 2 5', 'OK 1 6', 'ERR unknown segment 5'])
+    const { sealed_segments, ...state } = JSON.parse(await one.say('STATE t'))
+    assert.deepEqual(sealed_segments, { 2: 2, 3: 2 })
+    const segments = [2, 3, 4].map(segment => ({ segment, base: 2 * segment - 2 }))
+    const partitions = [{ oldest_segment: 2, oldest_offset: 1, segments }]
+    assert.partialDeepStrictEqual(state, { current_segment: 4, last_sealed_entry_offset: 6, partitions })
+  })
+
   it('include METRICS, which reports the Raft state, the cluster id and the topic and partition counts', async () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
@@ -458,7 +489,7 @@ describe('the cursor (read position) of the GET command', () => {
     const topic = one.node.engine.topicByName('t')
     await topic?.partitions[0]?.deleteRecords(offset(4))
     assert.equal(await one.say('GET t'), 'OK e')
-    assert.equal(await one.say('FETCH t 1 0'), 'OK 5 e')
+    assert.equal(await one.say('FETCH t 1 0'), 'ERR position deleted, the oldest is 1 4')
     await untilCommitted(one, 't', [5])
     await using late = await rig(new MemoryDisk())
     await late.say('REGISTER t')

@@ -13,12 +13,12 @@ import type { Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Gateway } from '../gateway/gateway.ts'
-import type { PartitionView } from '../gateway/leader-offsets.ts'
 import type { Taken } from '../gateway/take-messages.ts'
 import { helpText, type TextCommand, textRules } from './commands.ts'
 import { type CursorBounds, TextCursors } from './cursors.ts'
+import { currentNumbersOf, numbersOf, oldestPosition, storeNumbers } from './positions.ts'
 import { acknowledge, later, type QueueReply, take } from './queue-commands.ts'
-import { chainOf, metricsOf, partitionsMax, stateOf } from './status-replies.ts'
+import { metricsOf, partitionsMax, stateOf } from './status-replies.ts'
 
 export interface TextServiceDeps {
   /**
@@ -206,12 +206,19 @@ async function withTopic(
 }
 
 async function state(gateway: Gateway, topic: Topic): Promise<TextReply> {
-  const told = await gateway.views(topic.partitions.slice(0, partitionsMax))
-  const isKnown = (view: PartitionView) => {
-    const own = topic.partitions[view.index]
-    return view !== own || gateway.marksHere(topic, own) !== null
-  }
-  return { text: JSON.stringify(stateOf(told, topic.partitions.length, isKnown)) }
+  const found = await gateway.withContext('state', async ({ deps: { storage } }) => {
+    // Without a controller the numbers are not stored, but no segment is deleted or merged either.
+    await storeNumbers(storage, topic)
+    const views = await gateway.views(topic.partitions.slice(0, partitionsMax))
+    const partitions = views.map(view => {
+      const own = topic.partitions[view.index]
+      const isKnown = view !== own || gateway.marksHere(topic, own) !== null
+      return { view, isKnown, numbering: numbersOf(storage, topic, view.index) }
+    })
+    return { error: 'NONE' as const, partitions }
+  })
+  if (found.error !== 'NONE') return errorOf(found, topic.name)
+  return { text: JSON.stringify(stateOf(found.partitions, topic.partitions.length)) }
 }
 
 async function fetch(
@@ -222,19 +229,32 @@ async function fetch(
   const { segment: number, offset, partition: index } = asked
   const partition = topic.partitions[index]
   if (partition === undefined) return { text: `ERR unknown partition ${index}` }
-  const segment = chainOf(partition)[number - 1]
-  if (segment === undefined) return { text: `ERR unknown segment ${number}` }
-  const { base } = segment
-  const marks = gateway.marksHere(topic, partition) ?? (await gateway.marks(topic, partition))
-  if ('message' in marks) return errorOf(marks, topic.name)
-  const end = () => segment.end ?? marks.highWatermark
-  for (let from = Math.max(base + offset, marks.logStartOffset); from < end(); ) {
+  const found = await gateway.withContext('fetch', async ({ deps: { storage } }) => {
+    const refusal = await storeNumbers(storage, topic)
+    if (refusal !== null) return refusal
+    const here = gateway.marksHere(topic, partition)
+    const marks = here ?? (await gateway.marks(topic, partition))
+    if ('message' in marks) return marks
+    // The numbers must be at least as new as the high watermark.
+    const { logStartOffset, highWatermark } = marks
+    const numbering = here ? numbersOf(storage, topic, index) : await currentNumbersOf(storage, topic, index, number)
+    return 'error' in numbering ? numbering : { error: 'NONE' as const, numbering, logStartOffset, highWatermark }
+  })
+  if (found.error !== 'NONE') return errorOf(found, topic.name)
+  const { numbering, logStartOffset, highWatermark } = found
+  const oldest = oldestPosition(numbering, logStartOffset)
+  if (number > 0 && (number < oldest.segment || (number === oldest.segment && offset < oldest.offset)))
+    return { text: `ERR position deleted, the oldest is ${oldest.segment} ${oldest.offset}` }
+  const base = numbering.bases[number - numbering.first]
+  if (base === undefined) return { text: `ERR unknown segment ${number}` }
+  const end = numbering.bases[number - numbering.first + 1] ?? highWatermark
+  for (let from = base + offset; from < end; ) {
     const ask = { topic: topic.name, partition: index, from: from as Offset, bytesMax: 1, recordsMax: 1 }
     const read = await gateway.read(ask)
     if (read.error !== 'NONE') return errorOf(read, topic.name)
     const [record] = read.records
     if (record === undefined && read.next === from) return empty
-    if (record !== undefined && record.offset < end()) return fetched(record, base)
+    if (record !== undefined && record.offset < end) return fetched(record, base)
     from = read.next
   }
   return empty
