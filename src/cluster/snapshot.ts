@@ -168,6 +168,14 @@ const userTable = struct({
 
 const quotaTable = struct({ entity: quotaEntity, limits: array(struct({ key: string, value: float64 })) })
 
+const tableTable = struct({
+  id: uuid,
+  name: string,
+  bytes: int64,
+  isRemoving: bool,
+  lastConfigs: tagged(0, 3, topicConfigs, []),
+})
+
 const outcomeTable = struct({ requestId: uuid, ok: bool, value: int64, error: string, message: string })
 
 const stateHead = {
@@ -210,7 +218,7 @@ export const metadataState = message({
     tenants: tagged(30, 3, array(struct({ name: string, limits: tenantLimits })), []),
     registry: tagged(40, 3, array(registryTable), []),
     leaseLength: tagged(50, 3, struct({ version: int64, newMs: int32, longestMs: int32 }), defaultLeaseLength),
-    tables: tagged(60, 3, array(struct({ id: uuid, name: string, bytes: int64, isRemoving: bool })), []),
+    tables: tagged(60, 3, array(tableTable), []),
     /** The positions in `acls` of those that match a subnet. */
     subnetAcls: tagged(70, 3, array(int32), []),
     readsJaasFile: tagged(71, 3, bool, false),
@@ -396,7 +404,11 @@ function draftOf(metadata: Metadata): StateDraft {
     isStateless: metadata.isStateless,
     leaseLength: metadata.leaseLength,
     registry: metadata.registry.save(),
-    tables: [...metadata.tables.records].map(([id, record]) => ({ id, ...record })),
+    tables: [...metadata.tables.records].map(([id, record]) => ({
+      id,
+      ...record,
+      lastConfigs: listOf(record.lastConfigs ?? new Map()),
+    })),
     brokerConfigsVersion: metadata.brokerConfigs.version,
     brokerConfigs: [...metadata.brokerConfigs.scopes].map(([scope, configs]) => ({ scope, configs: listOf(configs) })),
     groupConfigs: [...metadata.groupConfigs.records].map(([groupId, { version, configs }]) => ({
@@ -429,7 +441,8 @@ function restore(state: Decoded): Metadata {
   for (const id of state.departedNodes) metadata.departedNodes.add(id)
   metadata.retiredDisks = state.retiredDisks
   for (const journal of state.journals) metadata.journals.records.set(journal.id, journal)
-  for (const { id, ...record } of state.tables) metadata.tables.put(id, record)
+  for (const { id, lastConfigs, ...record } of state.tables)
+    metadata.tables.put(id, lastConfigs.length === 0 ? record : { ...record, lastConfigs: mapOf(lastConfigs) })
   for (const topic of state.topics) metadata.putTopic(topic)
   for (const row of state.outcomes) metadata.putOutcome(row.requestId, toOutcome(row))
   metadata.storeUrl = state.storeUrl

@@ -6,6 +6,7 @@
  * If deletion is disabled, version 3+ gets TOPIC_DELETION_DISABLED. Version 5+ gets error messages.
  */
 import { noTopicId, type TopicId } from '../../base/ids.ts'
+import { newFeature } from '../../engine/api/features.ts'
 import { repeated } from '../../engine/api/repeated.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -26,6 +27,8 @@ interface Asked {
   readonly name: string | null
   readonly topicId: TopicId
 }
+
+const expiringTables = newFeature('Deletions of topics whose tables have a retention')
 
 export const deleteTopics = handler({
   api: apis.deleteTopics,
@@ -70,6 +73,14 @@ function remove(asked: Asked, context: RequestContext, isOneOfMany: boolean): To
   const topic = findTopic(context, accessRules.deleteTopics, byId, name ?? '', topicId)
   if (typeof topic === 'string') return refused(asked, topic, null)
   if (topic.internal) return refused(asked, 'INVALID_TOPIC_EXCEPTION', `${topic.name} is an internal topic.`)
+  // Below that level, the table's retention would end with its topic.
+  if ((topic.settings.table?.retentionMs ?? -1) >= 0 && !storage.features.has(expiringTables)) {
+    return storage.features.requireLevel(expiringTables).then(refusal => {
+      if (refusal === null) return remove(asked, context, isOneOfMany)
+      const error = refusal.error === 'UNSUPPORTED_VERSION' ? 'INVALID_REQUEST' : 'REQUEST_TIMED_OUT'
+      return refused(asked, error, refusal.message)
+    })
+  }
   if (!mayChange(context, apis.deleteTopics, topic.partitions.length)) {
     return refused(asked, tooManyChanges.error, tooManyChanges.message)
   }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { newestFeatureLevel } from '../../base/feature-levels.ts'
+import { floorLevel, newestFeatureLevel } from '../../base/feature-levels.ts'
 import type { TopicId } from '../../base/ids.ts'
 import type { Command } from '../commands.ts'
 import { Metadata } from '../metadata.ts'
@@ -9,12 +9,15 @@ import { decodeMetadata, encodeMetadata } from '../snapshot.ts'
 const topicId = 'a'.repeat(32) as TopicId
 const name = 'acme.orders'
 const replication = { replicas: 1, minInsync: 1, flush: 'sync', uncleanSeal: false } as const
-const configsOf = (isOn: boolean) => [{ name: 'tidelog.table', value: String(isOn) }]
+const configsOf = (isOn: boolean) => [
+  { name: 'tidelog.table', value: String(isOn) },
+  { name: 'tidelog.table.retention.ms', value: '5' },
+]
 
 /** After each command, the state goes through a snapshot. */
-function withTable() {
+function withTable(featureLevel = newestFeatureLevel) {
   let metadata = new Metadata()
-  metadata.featureLevel = newestFeatureLevel
+  metadata.featureLevel = featureLevel
   const apply = (command: Command) => {
     const outcome = metadata.apply(command, String(metadata.applied + 1).padStart(32, '0') as TopicId)
     const checksum = metadata.checksum()
@@ -62,4 +65,14 @@ test('an Iceberg table can be removed only with tidelog.table=false, and re-enab
   assert.deepEqual(record(), { name, bytes: 5000, isRemoving: true })
   assert.equal(change('endRemoval'), 'ok')
   assert.deepEqual(record(), { name, bytes: 0, isRemoving: false })
+})
+
+test("a table keeps its retention when its topic is deleted, but not in the replay of an earlier release's log", () => {
+  const retentionAt = (featureLevel: number) => {
+    const { apply, record } = withTable(featureLevel)
+    assert.equal(apply({ do: 'deleteTopic', topicId }), 'ok')
+    assert.equal(apply({ do: 'purgeTopic', topicId }), 'ok')
+    return record()?.lastConfigs?.get('tidelog.table.retention.ms')
+  }
+  assert.deepEqual([retentionAt(newestFeatureLevel), retentionAt(floorLevel)], ['5', undefined])
 })

@@ -25,6 +25,8 @@ export interface TableRecord {
   readonly bytes: number
   /** A removal has begun and not finished. No writer may use the table. */
   readonly isRemoving: boolean
+  /** The table's configs when its topic was deleted. Present only if its rows go on expiring by them. */
+  readonly lastConfigs?: ReadonlyMap<string, string>
 }
 
 export class TableRecords {
@@ -46,6 +48,15 @@ export class TableRecords {
   follow(topic: Topic | undefined): void {
     if (topic !== undefined && isWritten(topic) && !this.#records.has(topic.id))
       this.put(topic.id, { name: topic.name, bytes: 0, isRemoving: false })
+  }
+
+  /** Call before a topic is deleted. */
+  keepRetention(topic: Topic): void {
+    const record = this.#records.get(topic.id)
+    const hasRetention = Number(topic.configs.get('tidelog.table.retention.ms') ?? -1) >= 0
+    if (record === undefined || !isWritten(topic) || !hasRetention) return
+    const lastConfigs = new Map([...topic.configs].filter(([name]) => name.startsWith('tidelog.table')))
+    this.put(topic.id, { ...record, lastConfigs })
   }
 
   /** Returns why the change is refused, or null. */
@@ -72,7 +83,10 @@ export class TableRecords {
   #count(id: TopicId, sign: 1 | -1): void {
     const record = this.#records.get(id)
     if (record === undefined) return
-    this.#account(JSON.stringify([id, record.name, record.bytes, record.isRemoving]), sign)
+    this.#account(
+      JSON.stringify([id, record.name, record.bytes, record.isRemoving, ...(record.lastConfigs ?? [])]),
+      sign,
+    )
     this.#tenants.countTable(record.name, record.bytes, sign)
   }
 }

@@ -10,6 +10,7 @@ import { isFatal } from '../../engine/api/faults.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { TableStore } from '../../engine/api/table-store.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
+import { deletedTopicsOf } from './deleted-topics.ts'
 import { noWriter, storedFiguresOf, type TableFigures } from './figures.ts'
 import { awaitTableWriterApi } from './messages.ts'
 import { columnsOf, progressOf } from './metadata.ts'
@@ -43,7 +44,8 @@ export async function describeTables(name: string | null, context: RequestContex
   const seen = all.filter(table => permits(access, context.principal, accessRules.metadata, table.name))
   if (seen.length === 0 && failure !== null) return { ...coded('UNKNOWN_SERVER_ERROR', failure), tables: [] }
   if (seen.length === 0 && name !== null) return { ...noTable(name), tables: [] }
-  const writers = await reports.of(seen.flatMap(({ id }) => storage.topicById(id) ?? []))
+  const deleted = new Map(deletedTopicsOf(storage, context.deps.configs).map(topic => [topic.id, topic]))
+  const writers = await reports.of(seen.flatMap(({ id }) => storage.topicById(id) ?? deleted.get(id) ?? []))
   const reads = new Slots(readsMax)
   const describing = seen.map(table =>
     reads.use(() =>

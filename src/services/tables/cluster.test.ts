@@ -1,15 +1,19 @@
 /** The writers of tables on whole nodes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { floorLevel } from '../../base/feature-levels.ts'
 import { Prng } from '../../base/prng.ts'
 import { alterConfigs } from '../../broker/testing/config-client.ts'
 import { machineClock } from '../../broker/testing/engine-broker.ts'
 import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
 import { SimulatedBucket } from '../../io/testing/object-store.ts'
 import { rowsIn } from '../../platform/tables/testing/table.ts'
+import { describeTablesApi, removeTableApi } from './messages.ts'
+import { totalsOf } from './metadata.ts'
 import { folderOf, listTables, readTable } from './stored-tables.ts'
 import { TableFiles } from './table-files.ts'
 
+const dayMs = 86_400_000
 const on = { 'tidelog.table': 'true' }
 const set = { 'tidelog.store.metadata.ms': '100' }
 
@@ -86,4 +90,61 @@ test('the leader of partition 0 writes all partitions to the Iceberg table, and 
   await cluster.until('no node writes the table', () => writers().length === 0)
   for (const id of cluster.running) await cluster.node(id).broker.tables.whenStopped(topic.id)
   assert.equal((await listTables(store()).next()).value?.id, topic.id)
+})
+
+test('the rows of a table expire after its topic is deleted, unless the table was off, until it is removed', async () => {
+  let aheadMs = 0
+  const clock = { ...machineClock, nowMs: () => machineClock.nowMs() + aheadMs }
+  await using cluster = await EngineCluster.start(3, { store: newBucket().connect(), set, clockOf: () => clock })
+  const { engine, broker } = cluster.node(3)
+  const gateway = broker.ownGateway('User:a')
+  const store = engine.tiering?.tables ?? assert.fail()
+  const expiring = { ...on, 'tidelog.table.retention.ms': String(dayMs) }
+
+  async function deletedWithRow(name: string, configs: Record<string, string>, change = {}) {
+    const created = await gateway.createTopic(name, { configs })
+    assert.ok(created.error === 'NONE')
+    const { topic } = created
+    assert.equal((await gateway.produce(name, 0, [{ value: Buffer.from('a') }])).error, 'NONE')
+    const writers = () => cluster.running.map(id => cluster.node(id).broker.tables)
+    const writer = () => writers().find(one => one.statuses().some(status => status.topic.id === topic.id))
+    await cluster.until('its writer', () => writer() !== undefined)
+    await writer()?.flush(topic.id)
+    await alterConfigs(cluster.node(3), { topic: name }, change)
+    assert.equal((await gateway.deleteTopic(name)).error, 'NONE')
+    const rows = async () => totalsOf((await readTable(store, folderOf(store, topic)))?.metadata ?? assert.fail()).rows
+    return { id: topic.id, rows }
+  }
+  const tables = [
+    await deletedWithRow('expiring', expiring),
+    await deletedWithRow('off', expiring, { 'tidelog.table': 'false' }),
+    await deletedWithRow('lasting', on),
+  ]
+  const rows = () => Promise.all(tables.map(table => table.rows()))
+  assert.deepEqual(await rows(), [1, 1, 1])
+
+  // The node that takes over expires rows at once.
+  aheadMs = 2 * dayMs
+  await cluster.stop(1)
+  const statuses = () => cluster.node(2).broker.tables.deletedStatuses()
+  await cluster.until('the row has expired', () =>
+    statuses().some(({ table }) => table && totalsOf(table.metadata).rows === 0),
+  )
+  assert.deepEqual([await rows(), statuses().length], [[0, 1, 1], 1])
+  const [described] = (await cluster.node(3).ask(describeTablesApi, 0, { name: 'expiring' })).tables
+  assert.partialDeepStrictEqual(described, { state: 'topic deleted', nodeId: 2, problem: null })
+
+  const removed = await cluster.node(3).ask(removeTableApi, 0, { name: 'expiring', topicId: tables[0]!.id })
+  assert.deepEqual([removed.errorMessage, statuses()], [null, []])
+})
+
+test('a topic whose table has a retention is not deleted beside a node that would forget the retention', async () => {
+  await using cluster = await EngineCluster.start(1, { store: newBucket().connect(), set })
+  const { engine, broker } = cluster.node(1)
+  const gateway = broker.ownGateway('User:a')
+  await gateway.createTopic('t', { configs: { ...on, 'tidelog.table.retention.ms': String(dayMs) } })
+  const { metadata } = engine.node
+  metadata.featureLevel = floorLevel
+  for (const [id, node] of metadata.nodes) metadata.nodes.set(id, { ...node, featureLevel: floorLevel })
+  assert.match(JSON.stringify(await gateway.deleteTopic('t')), /INVALID_REQUEST.*node 1 runs an earlier release/)
 })

@@ -15,7 +15,7 @@ export function tableHandlers(tables: NodeTables, reports: TableReports): Handle
     ),
     internalHandler(tableWritersApi, ({ topicId }) => ({
       errorCode: kafkaErrors.NONE,
-      writers: reports.here(topicId),
+      writers: reports.here(topicId, true),
     })),
     internalHandler(awaitTableWriterApi, async ({ topicId }, { deps }) => {
       if (!(await deps.storage.catchUp())) return { errorCode: kafkaErrors.REQUEST_TIMED_OUT }

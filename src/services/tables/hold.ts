@@ -60,7 +60,7 @@ export class TableHolds {
     this.#follow(null)
   }
 
-  noteVersion(topic: HeldTopic, { metadata }: StoredTable): void {
+  noteVersion(topic: Pick<HeldTopic, 'id'>, { metadata }: StoredTable): void {
     const table = this.#tables.get(topic.id)
     if (table !== undefined) table.progress = progressOf(metadata)
   }

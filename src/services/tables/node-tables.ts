@@ -1,30 +1,32 @@
 /**
- * Runs a writer for each topic with `tidelog.table` whose partition 0 this node leads. The writers' code loads with the
- * first such topic.
+ * Runs a writer for each topic with `tidelog.table` whose partition 0 this node leads, and for the tables of deleted
+ * topics that it expires. The writers' code loads with the first such topic.
  */
 
 import { TidelogError } from '../../base/errors.ts'
 import type { TopicId } from '../../base/ids.ts'
 import type { Subsystem } from '../../broker/request/handler.ts'
 import { LedPartitions, type PartitionWork } from '../../engine/api/led-partitions.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
+import { deletedTopicsOf, type TableTopic, writerOf } from './deleted-topics.ts'
 import { TableHolds } from './hold.ts'
 import type { StoredTable } from './stored-tables.ts'
 import type { TableWriter, WriterStatus } from './writer.ts'
 import type { TableWriters, WritersDeps } from './writers.ts'
 
 export interface TableStatus extends WriterStatus {
-  readonly topic: Topic
+  readonly topic: TableTopic
 }
 
-interface Running extends PartitionWork {
+interface Running {
+  readonly topic: TableTopic
   readonly started: Promise<TableWriter>
   writer: TableWriter | null
   settings: string
+  retire(): void
 }
 
-const settingsOf = ({ settings }: Topic) => JSON.stringify(settings.table)
+const settingsOf = ({ settings }: TableTopic) => JSON.stringify(settings.table)
 
 const starting: WriterStatus = {
   table: null,
@@ -38,9 +40,10 @@ const starting: WriterStatus = {
 export class NodeTables implements Subsystem {
   readonly #lifetime: ServiceLifetime
   readonly #deps: WritersDeps
-  readonly #running: LedPartitions<Running>
+  readonly #running: LedPartitions<Running & PartitionWork>
+  readonly #ofDeleted = new Map<TopicId, Running>()
   readonly #stopping = new Map<TopicId, Promise<unknown>>()
-  readonly #listeners: ((topic: Topic, table: StoredTable) => void)[] = []
+  readonly #listeners: ((topic: TableTopic, table: StoredTable) => void)[] = []
   #writers: Promise<TableWriters> | null = null
 
   constructor(deps: WritersDeps) {
@@ -51,12 +54,20 @@ export class NodeTables implements Subsystem {
     this.#running = new LedPartitions(deps.storage, this.#lifetime)
     this.#running.run({
       wanted: ({ settings, partitions }) => (settings.table === null ? [] : partitions.slice(0, 1)),
-      start: (topic, partition) => this.#start(topic, partition),
+      start: (topic, partition) => Object.assign(this.#start(topic), { partition }),
       onChange(topic, running) {
         if (running.settings !== settingsOf(topic)) running.writer?.wake()
         running.settings = settingsOf(topic)
       },
     })
+    this.#lifetime.onEnd(deps.storage.onChange(() => this.#followDeleted()))
+    this.#lifetime.onEnd(() => this.#followDeleted())
+    this.#followDeleted()
+  }
+
+  /** Like `statuses`, for the tables of deleted topics. */
+  deletedStatuses(): TableStatus[] {
+    return [...this.#ofDeleted.values()].map(({ topic, writer }) => ({ ...(writer?.status ?? starting), topic }))
   }
 
   /** Returns the status of each writer on this node. */
@@ -75,11 +86,13 @@ export class NodeTables implements Subsystem {
 
   /** Resolves when the writers that this node has stopped for the topic have ended. */
   async whenStopped(id: TopicId): Promise<void> {
+    // The removal of a table is no change of a topic.
+    this.#followDeleted()
     await this.#stopping.get(id)
   }
 
   /** Calls `listener` whenever a writer of this node has loaded or committed a version. */
-  onCommit(listener: (topic: Topic, table: StoredTable) => void): void {
+  onCommit(listener: (topic: TableTopic, table: StoredTable) => void): void {
     this.#listeners.push(listener)
   }
 
@@ -88,7 +101,15 @@ export class NodeTables implements Subsystem {
     this.#lifetime.end()
   }
 
-  #start(topic: Topic, partition: PartitionStore): Running {
+  #followDeleted(): void {
+    const { storage, configs } = this.#deps
+    const all = this.#lifetime.isOver ? [] : deletedTopicsOf(storage, configs)
+    const wanted = new Map(all.filter(one => writerOf(storage, one) === storage.nodeId).map(one => [one.id, one]))
+    for (const [id, running] of this.#ofDeleted) if (!wanted.has(id) && this.#ofDeleted.delete(id)) running.retire()
+    for (const [id, topic] of wanted) if (!this.#ofDeleted.has(id)) this.#ofDeleted.set(id, this.#start(topic))
+  }
+
+  #start(topic: TableTopic): Running {
     const { storage, onFatal } = this.#deps
     const onCommit = (table: StoredTable) => {
       for (const listener of this.#listeners) listener(storage.topicById(topic.id) ?? topic, table)
@@ -99,7 +120,7 @@ export class NodeTables implements Subsystem {
       return running.writer
     })
     const retire = () => this.#stop(topic.id, running)
-    const running: Running = { partition, started, writer: null, settings: settingsOf(topic), retire }
+    const running: Running = { topic, started, writer: null, settings: settingsOf(topic), retire }
     started.then(writer => writer.stopped).catch(onFatal)
     return running
   }

@@ -4,7 +4,7 @@ import { printable } from '../../base/printable.ts'
 import type { BrokerDeps } from '../../broker/request/context.ts'
 import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
 import { isFatal } from '../../engine/api/faults.ts'
-import type { Topic } from '../../engine/api/storage.ts'
+import { type TableTopic, writerOf } from './deleted-topics.ts'
 import { noWriter, storedFiguresOf, type TableFigures } from './figures.ts'
 import { tableWritersApi } from './messages.ts'
 import { totalsOf } from './metadata.ts'
@@ -38,10 +38,11 @@ export class TableReports {
     })
   }
 
-  /** The writers of this node: of one topic, or of all. */
-  here(id = noTopicId): (TableFigures & { readonly name: string })[] {
+  /** The writers of this node: of one topic, or of all. A deleted topic may have the name of another. */
+  here(id = noTopicId, withDeleted = false): (TableFigures & { readonly name: string })[] {
     const { storage, clock } = this.#deps
-    const statuses = this.#tables.statuses().filter(({ topic }) => id === noTopicId || id === topic.id)
+    const all = [...this.#tables.statuses(), ...(withDeleted ? this.#tables.deletedStatuses() : [])]
+    const statuses = all.filter(({ topic }) => id === noTopicId || id === topic.id)
     return statuses.map(({ topic, table, lag, caughtUpMs, problem }) => ({
       name: topic.name,
       topicId: topic.id,
@@ -54,15 +55,15 @@ export class TableReports {
   }
 
   /** The figures of topics whose table is on, from their writers. It does not use the object store. */
-  async of(topics: readonly Topic[]): Promise<ReadonlyMap<TopicId, TableFigures>> {
+  async of(topics: readonly TableTopic[]): Promise<ReadonlyMap<TopicId, TableFigures>> {
     const { storage, forwarder } = this.#deps
     const figures = new Map<TopicId, TableFigures>()
     const on = topics.filter(({ settings }) => settings.table !== null)
-    const asking = [...Map.groupBy(on, ({ partitions }) => partitions[0]?.leader)].map(async ([nodeId, led]) => {
-      const topicId = led.length === 1 ? (led[0] as Topic).id : noTopicId
+    const asking = [...Map.groupBy(on, topic => writerOf(storage, topic))].map(async ([nodeId, led]) => {
+      const topicId = led.length === 1 ? (led[0] as TableTopic).id : noTopicId
       const response =
         nodeId === storage.nodeId
-          ? { writers: this.here(topicId) }
+          ? { writers: this.here(topicId, true) }
           : nodeId === undefined || nodeId < 0
             ? null
             : await forwarder.askNode(nodeId, tableWritersApi, { topicId }, nodeMsMax)
@@ -76,7 +77,7 @@ export class TableReports {
   }
 
   /** Records a table's size in the metadata. After a failure, the writer's next load or commit tries again. */
-  async #recordSize({ id, name }: Topic): Promise<void> {
+  async #recordSize({ id, name }: TableTopic): Promise<void> {
     const { metadata } = this.#deps.storage
     try {
       for (;;) {
@@ -96,7 +97,8 @@ export class TableReports {
     const { storage, clock } = this.#deps
     const [nowMs, statuses] = [clock.nowMs(), this.#tables.statuses()]
     const notes: ClusterNote[] = []
-    const { length } = statuses.filter(one => nowMs - (one.failingSinceMs ?? nowMs) > failingMsMax)
+    const writers = [...statuses, ...this.#tables.deletedStatuses()]
+    const { length } = writers.filter(one => nowMs - (one.failingSinceMs ?? nowMs) > failingMsMax)
     if (length > 0) {
       const some = length === 1 ? 'the writer of 1 table' : `the writers of ${length} tables`
       const message = `${some} at node ${storage.nodeId} failed for more than a minute; 'tidelog table ls' shows the reason`

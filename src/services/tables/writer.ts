@@ -36,6 +36,7 @@ export interface WriterDeps extends CopierDeps, CommitDeps {
   readonly failureSources?: FailureSources
   /** Returns the latest schema of a subject if that is a JSON Schema, or else why there is none. */
   subject(name: string): Promise<KnownSchema | string>
+  /** Empty once the topic is deleted. The writer then only keeps up the table that there is. */
   partitions(): readonly PartitionSource[]
   catchUp(): Promise<boolean>
   /** Why the store must not be used now; null if it may. */
@@ -66,7 +67,7 @@ const lateMsMax = 30_000
 /** How long rows wait for the JSON Schema of `tidelog.table.value.subject`. */
 const subjectMsMax = 60_000
 
-/** Another writer has committed, which is no failure. */
+/** Another writer has committed, or a deleted topic has no table. That is no failure. */
 class Overtaken extends Error {}
 
 export class TableWriter {
@@ -165,6 +166,7 @@ export class TableWriter {
     let problem: string | null = null
     await this.#loaded()
     const sources = this.#deps.partitions()
+    if (sources.length === 0) return this.#upkeep()
     const turns = new PartitionTurns(clock, sources)
     for (let advancedMs = clock.monotonicMs(); !turns.isDone; ) {
       const table = await this.#loaded()
@@ -251,6 +253,10 @@ export class TableWriter {
       await writeHint(files, this.#table.version)
       this.#mayMerge = true
       return this.#adopt(this.#table)
+    }
+    if (this.#deps.partitions().length === 0) {
+      this.#lifetime.end()
+      throw new Overtaken()
     }
     const { columns } = await child.use(async () => {
       await work('begin', { columns: null })

@@ -2,12 +2,13 @@
 
 import { Slots } from '../../base/concurrently.ts'
 import { TidelogError } from '../../base/errors.ts'
+import type { TopicId } from '../../base/ids.ts'
 import type { Access } from '../../broker/access/api-permissions.ts'
 import { nothingFound } from '../../broker/records/fetch-read.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { TableSettings } from '../../config/topic-settings.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
-import type { Storage, Topic } from '../../engine/api/storage.ts'
+import type { Storage } from '../../engine/api/storage.ts'
 import type { TableStore } from '../../engine/api/table-store.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
@@ -17,6 +18,7 @@ import type { Gateway } from '../gateway/gateway.ts'
 import type { Routing } from '../gateway/routing.ts'
 import { RegistryError } from '../registry/errors.ts'
 import { RegistryView } from '../registry/view.ts'
+import type { TableTopic } from './deleted-topics.ts'
 import type { PartitionSource } from './partition-reader.ts'
 import { folderOf, type StoredTable } from './stored-tables.ts'
 import { TableFiles } from './table-files.ts'
@@ -53,7 +55,7 @@ export class TableWriters {
     this.#deps = deps
   }
 
-  start(first: Topic, onCommit: (table: StoredTable) => void): TableWriter {
+  start(first: TableTopic, onCommit: (table: StoredTable) => void): TableWriter {
     const { storage, clock, random, compute, configs } = this.#deps
     // Without a store, `whyNoStore` ends each attempt before it uses the files.
     const tables = storage.tiering?.tables ?? ({ folder: '' } as TableStore)
@@ -72,7 +74,7 @@ export class TableWriters {
         settings = topic().settings.table ?? settings
         return settings
       },
-      partitions: () => this.#sourcesOf(topic()),
+      partitions: () => this.#sourcesOf(first.id),
       schemas: keys => this.#schemas(first, keys),
       subject: name => this.#latestJson(first, name),
       catchUp: () => storage.catchUp(),
@@ -83,8 +85,10 @@ export class TableWriters {
     })
   }
 
-  #sourcesOf(topic: Topic): PartitionSource[] {
+  #sourcesOf(id: TopicId): PartitionSource[] {
     const { storage, routing } = this.#deps
+    const topic = storage.topicById(id)
+    if (topic === undefined) return []
     return topic.partitions.map(partition => ({
       partition,
       catchUp: () => storage.catchUp(),
@@ -108,7 +112,7 @@ export class TableWriters {
     return storage.whyNotStored()
   }
 
-  #schemas(topic: Topic, keys: readonly SchemaKey[]): Promise<SchemasById> {
+  #schemas(topic: TableTopic, keys: readonly SchemaKey[]): Promise<SchemasById> {
     return this.#withRegistry(topic, async view => {
       await view.prepare(keys)
       if (!keys.every(key => view.isReadable(key)) && !(await this.#deps.storage.catchUp())) return null
@@ -117,7 +121,7 @@ export class TableWriters {
     })
   }
 
-  #latestJson(topic: Topic, subject: string): Promise<KnownSchema | string> {
+  #latestJson(topic: TableTopic, subject: string): Promise<KnownSchema | string> {
     return this.#withRegistry(topic, async view => {
       // Catch up first, because records may already follow a version that was just registered.
       const isCurrent = await this.#deps.storage.catchUp()
@@ -132,7 +136,7 @@ export class TableWriters {
    * Shows the schemas of the topic's tenant only, because the table's columns would reveal another tenant's schema.
    * `find` returns null if this node may lack a schema.
    */
-  async #withRegistry<T>(topic: Topic, find: (view: RegistryView) => Promise<T | null>): Promise<T> {
+  async #withRegistry<T>(topic: TableTopic, find: (view: RegistryView) => Promise<T | null>): Promise<T> {
     const tenantOf = (name: string) => this.#deps.storage.security.state.tenants.ofTopic(name)
     const access: Access = { check: (_principal, _rule, name) => tenantOf(name) === tenantOf(topic.name) }
     const result = await this.#deps.gateway().withContext('table', async context => {
