@@ -87,7 +87,7 @@ it('the chart refuses a rolling upgrade from 0.8.0 before it replaces a pod, and
   await operator.start()
   await addRelease(operator, '0.8.0', unsupportedRelease)
   await operator.type(
-    'helm install tidelog images/0.8.0/deploy/helm/tidelog --set image=tidelog:0.8.0 --wait',
+    'helm install tidelog images/0.8.0/deploy/helm/tidelog --create-namespace --set image=tidelog:0.8.0 --wait',
     `kubectl get secret tidelog-generated-tls -o 'jsonpath={.data.ca\\.crt}' | base64 -d > ca.crt`,
   )
   await operator.write()
