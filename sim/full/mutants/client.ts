@@ -68,7 +68,7 @@ const mutants: readonly Omit<NodesMutant, 'seedsMax'>[] = [
     name: 'a read from the middle of a batch delivers its start',
     scenario: 'client-members',
     kinds: ['wrong read'],
-    edits: [edit('reading/fetched-batches.ts', 'record.offset >= from', 'true')],
+    edits: [edit('reading/fetched-batches.ts', 'record.offset < from', 'false')],
   },
   {
     name: 'a commit passes a record whose handler still runs',

@@ -19,6 +19,8 @@ export interface PrintOptions {
 }
 
 const idleMs = 250
+/** Batches share a write until they have this much, which compression may hide in a few bytes. */
+const write = { bytesMax: 1 << 20, recordBytes: 100 }
 
 /** Whether to give up. With `--follow`, the command outlasts even a slow broker restart. */
 export function isFinal(error: TidelogError, lastedMs: number, follow: boolean): boolean {
@@ -66,8 +68,8 @@ export async function printCursors(
           wake = () => resolve(clearTimeout(timer))
         })
       } else changed.delete(cursor)
-      if (!(await print(cursor === undefined ? [] : takeAll(fetcher, cursor))).goesOn) return
-      // More batches may have arrived during the write.
+      if (!(await print(cursor === undefined ? [] : takeSome(fetcher, cursor))).goesOn) return
+      if (cursor?.hasBatches) changed.add(cursor)
       if (cursor === undefined || cursor.hasBatches) continue
       if (cursor.isFinished) open.delete(cursor)
       else if (cursor.problem !== null) {
@@ -88,12 +90,15 @@ export async function printCursors(
   }
 }
 
-function takeAll(fetcher: Fetcher, cursor: Cursor): ConsumedRecord[] {
+function takeSome(fetcher: Fetcher, cursor: Cursor): ConsumedRecord[] {
   const { topic, partition, stopAt } = cursor
   const all: ConsumedRecord[] = []
-  for (let records = fetcher.take(cursor); records !== null; records = fetcher.take(cursor)) {
-    for (const { offset, timestampMs, key, value, headers } of records)
+  for (let bytes = 0; bytes < write.bytesMax && cursor.hasBatches; ) {
+    for (const { offset, timestampMs, key, value, headers } of fetcher.take(cursor) ?? []) {
       if (offset < (stopAt as number)) all.push({ topic, partition, offset, timestampMs, key, value, headers })
+      bytes += write.recordBytes + (key?.length ?? 0) + (value?.length ?? 0)
+      for (const header of headers) bytes += write.recordBytes + (header.value?.length ?? 0)
+    }
   }
   return all
 }

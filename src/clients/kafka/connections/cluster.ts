@@ -50,6 +50,8 @@ export const metadataAgeMsMax = 30_000
 const avoidMs = 30_000
 /** Lookups that are repeated this often do not help. Their broker may be cut off from the others. */
 const repeats = { countMax: 6, withinMs: 2000 }
+/** Bridges the time from the end of one throttle to the response that begins the next. */
+const throttleMemoryMs = 1000
 
 /** A broker serves a connection's requests in order. So each activity that makes it wait has a pool of its own. */
 export class ConnectionPool {
@@ -96,10 +98,11 @@ export class Cluster implements ConnectionDeps {
   readonly #seeds: readonly Broker[]
   readonly #misconfigured = new Set<Broker>()
   readonly #failedMs = new BoundedMap<string, number>(1000)
-  #brokers: readonly Broker[] = []
+  #brokers: ReadonlyMap<number, Broker> = new Map()
   #current: Broker
   #lookupMs = Number.NEGATIVE_INFINITY
   #repeats = 0
+  #throttledUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(host: Host, settings: Settings, login?: Login | null) {
     this.host = host
@@ -109,6 +112,24 @@ export class Cluster implements ConnectionDeps {
     this.#current = this.#seeds[host.random.bytes(2).readUInt16BE() % this.#seeds.length] as Broker
   }
 
+  /** From the latest metadata. */
+  get brokers(): ReadonlyMap<number, Broker> {
+    return this.#brokers
+  }
+
+  /** What a timeout quotes, if a quota has lately held back the client. */
+  get throttling(): KafkaError | null {
+    if (this.host.clock.monotonicMs() >= this.#throttledUntilMs + throttleMemoryMs) return null
+    return new KafkaError(
+      'OVERLOADED',
+      'A quota of the broker throttles this client. Ask less of it, or raise the quota.',
+    )
+  }
+
+  noteThrottle(untilMs: number): void {
+    this.#throttledUntilMs = Math.max(this.#throttledUntilMs, untilMs)
+  }
+
   noteFailure(broker: Broker): void {
     this.#failedMs.set(addressText(broker), this.host.clock.monotonicMs())
     if (addressText(broker) === addressText(this.#current)) this.moveOn()
@@ -116,7 +137,7 @@ export class Cluster implements ConnectionDeps {
 
   /** Lets another broker answer from now on. The given addresses stay candidates, because all brokers may be replaced. */
   moveOn(): void {
-    const all = [...this.#brokers, ...this.#seeds]
+    const all = [...this.#brokers.values(), ...this.#seeds]
     const next = all.findIndex(({ key }) => key === this.#current.key) + 1
     const candidates = [...all.slice(next), ...all.slice(0, next)]
     const sinceMs = this.host.clock.monotonicMs() - avoidMs
@@ -159,7 +180,12 @@ export class Cluster implements ConnectionDeps {
     const asked = { topics: names.map(name => ({ name })), allowAutoTopicCreation: mayCreate }
     const { brokers, topics, clusterId } = await this.request(requests.metadata, asked)
     const byId = new Map(brokers.map(broker => [broker.nodeId, brokerAt(broker)]))
-    if (byId.size > 0) this.#brokers = [...byId.values()]
+    // Such a broker knows no topic either, and refuses to create one.
+    if (byId.size === 0) {
+      this.moveOn()
+      throw new KafkaError('UNREACHABLE', 'The cluster lists no brokers, as happens while it starts.')
+    }
+    this.#brokers = byId
     const byName = new Map(topics.map(topic => [topic.name, topic]))
     const metadataOf = (name: string): TopicMetadata | TidelogError => {
       const topic = byName.get(name)

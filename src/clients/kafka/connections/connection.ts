@@ -23,6 +23,7 @@ export interface ConnectionDeps {
   readonly login: Login | null
   /** Once a broker has served the client, its options are right, and what looks like a wrong one may pass. */
   readonly hasReached: boolean
+  noteThrottle?(untilMs: number): void
 }
 
 /** A function gets the version, for a field that the older ones lack. */
@@ -45,6 +46,8 @@ const bytesPerMsMin = 16
 /** Routers forget idle connections without telling either end, some after four minutes. */
 const idleMsMax = 200_000
 const loginMsMin = 100
+/** A longer throttle time is not believed. The next response says if more remains. */
+const throttleMsMax = 600_000
 
 export class Connection {
   readonly #deps: ConnectionDeps
@@ -89,6 +92,11 @@ export class Connection {
   /** Whether a request goes to the socket at once. */
   get isReady(): boolean {
     return this.#failure === null && this.#preparing === null && this.#nowMs() < this.#loginAtMs
+  }
+
+  /** A quota keeps the broker from reading requests until then. */
+  get throttledUntilMs(): number {
+    return this.#throttledUntilMs
   }
 
   get isStale(): boolean {
@@ -254,7 +262,10 @@ export class Connection {
     if (correlationId !== oldest.correlationId) throw new ProtocolError('it answers another request')
     // A broker that enforces a quota reads nothing from the connection for this long (KIP-219).
     const { throttleTimeMs = 0 } = body as { readonly throttleTimeMs?: number }
-    if (throttleTimeMs > 0) this.#throttledUntilMs = this.#nowMs() + Math.min(throttleTimeMs, idleMsMax)
+    if (throttleTimeMs > 0) {
+      this.#throttledUntilMs = this.#nowMs() + Math.min(throttleTimeMs, throttleMsMax)
+      this.#deps.noteThrottle?.(this.#throttledUntilMs)
+    }
     this.#responses++
     this.#sent.shift()
     this.#awaitOldest()

@@ -83,6 +83,7 @@ export class PartitionWork {
     this.format = format
     this.committed = cursor.start === null ? cursor.taken.offset : null
     this.#take = take
+    cursor.heldAt = () => (this.isListed && this.failingSinceMs === null ? null : (this.position?.offset ?? null))
     this.#isByKey = order === 'key'
     this.#size = size ?? 1
     // A crash repeats the whole window.

@@ -3,8 +3,9 @@ import type { MessageCodecs } from '../../../wire/old-messages.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import { KafkaError } from '../api/errors.ts'
 import type { Position } from '../api/types.ts'
+import type { Broker } from '../connections/cluster.ts'
 import { Failures, messageOf, placeText, type Reporter } from '../core/failures.ts'
-import { type FetchedBatch, recordsOf } from './fetched-batches.ts'
+import { type FetchedBatch, isCompressed, type OpenBatch, openBatch, recordsOf, type Slice } from './fetched-batches.ts'
 
 /** An offset, with the leader epoch that lets a broker tell whether the log was truncated before it. -1 for none. */
 export interface EpochOffset {
@@ -18,6 +19,15 @@ export interface Problem {
   /** Where a consumer goes on. Null to fetch the same batch again. */
   readonly resumeAt: 'earliest' | 'new topic' | EpochOffset | null
 }
+
+/** The sums of all cursors of one fetcher. */
+export interface Usage {
+  fetchedBytes: number
+  openBytes: number
+}
+
+/** The memory of a fetched batch beside its bytes, about. */
+const batchObjectBytes = 400
 
 export class Cursor {
   readonly topic: string
@@ -36,17 +46,30 @@ export class Cursor {
   /** Fetching ends here. With `'end'`, the partition's end is still to be looked up. */
   stopAt: number | 'end' = Number.POSITIVE_INFINITY
   problem: Problem | null = null
-  bufferedBytes = 0
+  /** The replica that the leader of this epoch has named to read from (KIP-392). */
+  replica: { readonly broker: Broker; readonly leaderEpoch: number; readonly untilMs: number } | null = null
+  /**
+   * Set by a reader that works on several cursors at once, which therefore get their records in slices. It returns the
+   * offset at which the partition's own handlers hold it up, or null if it only waits for its turn.
+   */
+  heldAt: (() => number | null) | null = null
+  /** It has given up its batches for other cursors, and is not fetched until its reader asks for more. */
+  isParked = false
   /** A response applies only if this has not changed since its request. */
   version = 0
+  /** Whether a lookup or a check is in flight. */
   isBusy = false
   /** True from `'earliest'` until the first response. Records that are deleted meanwhile are no loss. */
   isAtEarliest = false
   /** When the cursor last moved, in monotonic time. */
   activeMs = 0
   fetchedAtMs: number | null = null
-  #batches: FetchedBatch[] = []
+  /** Those before `#next` are gone, which frees their memory. */
+  #batches: (FetchedBatch | undefined)[] = []
   #next = 0
+  #open: OpenBatch | null = null
+  #bufferedBytes = 0
+  #usage: Usage | null = null
 
   constructor(reporter: Reporter, topic: string, partition: number, from: Position | EpochOffset) {
     this.topic = topic
@@ -59,8 +82,30 @@ export class Cursor {
     return this.#next < this.#batches.length
   }
 
+  get bufferedBytes(): number {
+    return this.#bufferedBytes
+  }
+
+  /** Whether the next `take` decompresses a batch. */
+  get needsOpening(): boolean {
+    return this.#open === null && this.hasBatches && isCompressed(this.#batches[this.#next] as FetchedBatch)
+  }
+
+  get isEndless(): boolean {
+    return this.stopAt === Number.POSITIVE_INFINITY
+  }
+
   get isFinished(): boolean {
     return this.start === null && this.stopAt !== 'end' && this.fetched.offset >= this.stopAt
+  }
+
+  /** Moves its memory into other sums. */
+  countIn(usage: Usage | null): void {
+    const fetchedBytes = this.#bufferedBytes
+    const openBytes = this.#open?.bytes ?? 0
+    this.#count(-fetchedBytes, -openBytes)
+    this.#usage = usage
+    this.#count(fetchedBytes, openBytes)
   }
 
   seek(to: Position | EpochOffset): void {
@@ -74,7 +119,9 @@ export class Cursor {
     this.problem = null
     this.#batches = []
     this.#next = 0
-    this.bufferedBytes = 0
+    this.#count(-this.#bufferedBytes, -(this.#open?.bytes ?? 0))
+    this.#open = null
+    this.isParked = false
     this.version++
   }
 
@@ -83,25 +130,36 @@ export class Cursor {
     if (last === undefined) return
     this.#batches = this.hasBatches ? [...this.#batches.slice(this.#next), ...batches] : [...batches]
     this.#next = 0
-    for (const { header } of batches) this.bufferedBytes += header.bytes
-    this.fetched = { offset: last.end, epoch: last.header.leaderEpoch }
+    for (const { header } of batches) this.#count(header.bytes + batchObjectBytes, 0)
+    this.fetched = { offset: last.end, epoch: last.epoch }
   }
 
-  /** Decodes the next batch, which may have no record to deliver. Null if there is none, or it cannot be read. */
-  take(codecs: MessageCodecs): KafkaRecord[] | null {
+  /**
+   * Decodes the next batch, or about `sliceBytes` of it. It may have no record to deliver. Null if there is no batch, or
+   * it cannot be read.
+   */
+  take(codecs: MessageCodecs, sliceBytes: number): KafkaRecord[] | null {
     const batch = this.#batches[this.#next]
     if (batch === undefined) return null
-    try {
-      const records = recordsOf(batch, this.taken.offset, codecs)
-      this.taken = { offset: batch.end, epoch: batch.header.leaderEpoch }
-      this.bufferedBytes -= batch.header.bytes
-      if (++this.#next === this.#batches.length) this.#batches = []
-      return records
-    } catch (error) {
-      this.seek(this.taken)
-      this.setUnreadable(messageOf(error), batch.end)
-      return null
+    if (this.#open === null) {
+      try {
+        const opened = openBatch(batch, this.taken.offset, sliceBytes, codecs)
+        if (Array.isArray(opened)) {
+          this.#finish(batch)
+          return opened
+        }
+        this.#open = opened
+        this.#count(0, opened.bytes)
+      } catch (error) {
+        this.seek(this.taken)
+        this.setUnreadable(messageOf(error), batch.end)
+        return null
+      }
     }
+    const slice = this.#open.slices.pop() as Slice
+    if (this.#open.slices.length === 0) this.#finish(batch)
+    else this.taken = { offset: slice.end, epoch: batch.epoch }
+    return recordsOf(slice, batch.header)
   }
 
   /** `end` is the offset after the batch, if its header can be trusted. */
@@ -119,5 +177,20 @@ export class Cursor {
       error: new KafkaError('OUT_OF_RANGE', `Cannot read ${placeText(place)}: ${why}.`, place),
       resumeAt,
     }
+  }
+
+  #finish({ header, end, epoch }: FetchedBatch): void {
+    this.taken = { offset: end, epoch }
+    this.#count(-header.bytes - batchObjectBytes, -(this.#open?.bytes ?? 0))
+    this.#open = null
+    this.#batches[this.#next] = undefined
+    if (++this.#next === this.#batches.length) this.#batches = []
+  }
+
+  #count(fetchedBytes: number, openBytes: number): void {
+    this.#bufferedBytes += fetchedBytes
+    if (this.#usage === null) return
+    this.#usage.fetchedBytes += fetchedBytes
+    this.#usage.openBytes += openBytes
   }
 }

@@ -23,6 +23,8 @@ export interface FetchedBatch {
   readonly header: BatchHeader
   /** The offset after the batch. It comes from the header, because compaction may have removed the last records. */
   readonly end: number
+  /** Its leader epoch, or -1. */
+  readonly epoch: number
   /** The bytes after the header. Null for a transaction's marker and for aborted records. */
   readonly records: Rope | null
 }
@@ -36,12 +38,20 @@ export interface Aborted {
 const elementsMax = 1 << 22
 
 /**
+ * An epoch above that of the leader which has served it comes from another cluster, as in a restored log. It says
+ * nothing about this one.
+ */
+export const epochWithin = (epoch: number, leaderEpoch: number): number =>
+  leaderEpoch >= 0 && epoch > leaderEpoch ? -1 : epoch
+
+/**
  * Returns the batches that end after `from`. Kafka cuts off the last batch at the fetch's limit, which is no problem.
  * With a `problem`, the batches end before the one that cannot be read.
  */
 export function splitBatches(
   fetched: Rope,
   from: number,
+  leaderEpoch: number,
   aborted: readonly Aborted[],
   codecs: MessageCodecs,
 ): { batches: FetchedBatch[]; problem: string | null } {
@@ -65,7 +75,8 @@ export function splitBatches(
       const isAborted = (header.attributes & transactionalBit) !== 0 && aborting.has(header.producerId)
       if (isControl && readMarker(header, batch)?.isCommit === false) aborting.delete(header.producerId)
       if (end <= next) continue
-      batches.push({ header, end, records: isControl || isAborted ? null : sliceRope(batch, batchHeaderBytes, length) })
+      const body = isControl || isAborted ? null : sliceRope(batch, batchHeaderBytes, length)
+      batches.push({ header, end, epoch: epochWithin(header.leaderEpoch, leaderEpoch), records: body })
       next = end
     }
     return { batches, problem }
@@ -86,22 +97,76 @@ function verifiedHeader(batch: Rope): BatchHeader {
   return header
 }
 
-/** Returns the records at and after `from`. Throws unless the whole batch can be read. */
-export function recordsOf({ header, records }: FetchedBatch, from: number, codecs: MessageCodecs): KafkaRecord[] {
+/** Records that have been verified, and are decoded when their turn comes. */
+export interface Slice {
+  readonly bytes: Rope
+  /** The offset after its last record. */
+  readonly end: number
+}
+
+/** A batch whose records are too many to decode at once. */
+export interface OpenBatch {
+  /** The next one is last. */
+  readonly slices: Slice[]
+  /** The memory that decompression has added. */
+  readonly bytes: number
+}
+
+/** The memory of decoded records beside their bytes, about. */
+const objectBytes = { record: 320, header: 200 }
+/** Smaller slices are copied, or a record that waits for its retry would keep far more in memory than its slice. */
+const viewBytesMin = 2 << 20
+
+export const isCompressed = ({ header, records }: FetchedBatch): boolean =>
+  records !== null && codecOfBatch(header) !== 'none'
+
+/**
+ * Returns the records at and after `from`, or slices of them if they would take more memory than `sliceBytes`. Throws
+ * unless the whole batch can be read.
+ */
+export function openBatch(
+  { header, records }: FetchedBatch,
+  from: number,
+  sliceBytes: number,
+  codecs: MessageCodecs,
+): KafkaRecord[] | OpenBatch {
   const all: KafkaRecord[] = []
   if (records === null || header.recordCount === 0) return all
   const codec = codecOfBatch(header)
   if (codec === null) throw new ProtocolError('its compression is unknown')
-  const plain =
-    codec === 'none' ? records : ropeOf(codecs.decompress(codec, flattenRope(records), 2 * decompressedBytesMax))
+  let plain = records
+  if (codec !== 'none') plain = ropeOf(codecs.decompress(codec, flattenRope(records), 2 * decompressedBytesMax))
+  else if (records.length <= sliceBytes && sliceBytes < viewBytesMin) plain = copyOf(records)
   const reader = new WireReader(plain, elementsMax)
   reader.claimElements(header.recordCount, 1)
+  const slices: Slice[] = []
+  let start = 0
+  let objects = 0
   for (let left = header.recordCount, last = -1; left > 0; left--) {
     const record = readRecord(reader, header)
     if (record.offset <= last) throw new ProtocolError('its records are out of order')
     last = record.offset
-    if (record.offset >= from) all.push(record)
+    if (record.offset < from) {
+      start = reader.position
+      continue
+    }
+    if (slices.length === 0) all.push(record)
+    objects += objectBytes.record + record.headers.length * objectBytes.header
+    if (left > 1 && objects + reader.position - start < sliceBytes) continue
+    if (left === 1 && slices.length === 0 && plain.length <= sliceBytes) break
+    slices.push({ bytes: sliceRope(plain, start, reader.position), end: last + 1 })
+    start = reader.position
+    objects = 0
   }
   reader.finish()
+  return slices.length === 0 ? all : { slices: slices.reverse(), bytes: codec === 'none' ? 0 : plain.length }
+}
+
+export function recordsOf({ bytes }: Slice, header: BatchHeader): KafkaRecord[] {
+  const reader = new WireReader(copyOf(bytes), elementsMax)
+  const all: KafkaRecord[] = []
+  while (reader.remaining > 0) all.push(readRecord(reader, header))
   return all
 }
+
+export const copyOf = ({ chunks }: Rope): Rope => ropeOf(Buffer.concat(chunks))

@@ -5,6 +5,7 @@ import { brokerError } from '../connections/broker-errors.ts'
 import type { Connection } from '../connections/connection.ts'
 import { byTopic, indexed, requests } from '../connections/requests.ts'
 import type { Cursor } from './cursor.ts'
+import { epochWithin } from './fetched-batches.ts'
 
 /** A cursor in a request, with the epoch of the leader to which the request goes. */
 export interface Asked {
@@ -47,15 +48,15 @@ export function listOffsets(connection: Connection, all: readonly Asked[], isola
       one => [one.name, one.partitions],
       one => one.partitionIndex,
     )
-    return ({ cursor }) => {
+    return ({ cursor, leaderEpoch }) => {
       const part = partOf(cursor)
       const timestamp = timestampOf(cursor)
       if (part?.errorCode !== 0 || (part.offset < 0 && timestamp < 0)) return readError(cursor, part)
-      const { offset, leaderEpoch: epoch } = part
+      const { offset } = part
       if (timestamp === listOffsetsTimes.latest) {
         cursor.endOffset = offset
         if (cursor.stopAt === 'end') cursor.stopAt = offset
-        if (cursor.start === 'latest') cursor.seek({ offset, epoch })
+        if (cursor.start === 'latest') cursor.seek({ offset, epoch: epochWithin(part.leaderEpoch, leaderEpoch) })
       } else {
         cursor.seek(offset < 0 ? (cursor.endOffset as number) : offset)
         cursor.isAtEarliest = timestamp === listOffsetsTimes.earliest

@@ -136,7 +136,8 @@ class Reader {
       // An endless read has no deadline once it has begun.
       if (this.#plan.until === 'end' || this.#open === null) {
         const message = `Reading ${this.#topic} made no progress for ${settings.timeoutMs} ms.`
-        if (host.clock.monotonicMs() >= deadlineMs) throw timedOut(message, this.#lastError, { topic: this.#topic })
+        if (host.clock.monotonicMs() >= deadlineMs)
+          throw timedOut(message, this.#deps.cluster.throttling ?? this.#lastError, { topic: this.#topic })
         this.#alarm.setBy(deadlineMs)
       }
       const release = host.keepAlive()
