@@ -3,7 +3,14 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
-import { type AddressInfo, createConnection, createServer, type Server, type Socket } from 'node:net'
+import {
+  type AddressInfo,
+  createConnection,
+  createServer,
+  type LookupFunction,
+  type Server,
+  type Socket,
+} from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { describe, it } from 'node:test'
@@ -162,6 +169,29 @@ describe('a connection', () => {
     assert.equal(await promise, 'localhost')
     await Promise.all([kafka.close({ timeoutMs: 0 }), call])
   })
+
+  for (const [host, certified] of [
+    ['kafka.example.', 'kafka.example'],
+    ['kafka_1.example', 'kafka_1.example'],
+  ] as const) {
+    it(`to ${host} sends no name that Java would refuse, and still verifies the certificate`, async () => {
+      await using dir = await tempDir()
+      const authority = await TestAuthority.make(dir.path)
+      const lookup: LookupFunction = (_host, _options, done) => done(null, '127.0.0.1', 4)
+      const tls = { ca: authority.certificate, family: 4, lookup }
+      const SNICallback = (name: string, done: (error: Error | null) => void) =>
+        done(/_|\.$/.test(name) ? new Error('illegal server name') : null)
+      for (const [name, expected] of [
+        [certified, /it speaks HTTP/],
+        ['other.example', /^CONFIG.*for another name/],
+      ] as const) {
+        const { certificate: cert, key } = authority.issue('broker', { hosts: [name] })
+        const answer = (socket: Socket) => socket.on('error', () => {}).once('data', () => socket.write('HTTP/1.1 400'))
+        await using server = await listening(createTlsServer({ cert, key, SNICallback }, answer))
+        assert.match(await problemOf(`${host}:${server.port}`, { tls }), expected)
+      }
+    })
+  }
 
   // kafkajs#909
   for (const tls of [false, true]) {

@@ -18,7 +18,7 @@ const mutants: readonly Omit<NodesMutant, 'seedsMax'>[] = [
     scenario: 'client-connections',
     kinds: ['duplicate'],
     edits: [
-      edit(queue, '=> isStored || isUnknown)) {', '=> isStored)) {'),
+      edit(queue, 'filter(mayBeStored)) {', "filter(({ state }) => state.is === 'stored')) {"),
       edit(queue, 'if (!isSequenceLost) return', ''),
     ],
   },
@@ -26,7 +26,7 @@ const mutants: readonly Omit<NodesMutant, 'seedsMax'>[] = [
     name: 'a batch whose response is lost counts as not stored',
     scenario: 'client-connections',
     kinds: ['refused write is visible', 'duplicate'],
-    edits: [edit(queue, "isUnknown ||= failure.kind === 'unknown'", 'isUnknown = false')],
+    edits: [edit(queue, "is: 'failed', failure, doubt }", "is: 'failed', failure }")],
   },
   {
     name: 'a refused record fails its whole batch',

@@ -72,7 +72,9 @@ export class BatchSender implements Disposable {
   ): Promise<BatchSender> {
     // Every broker is a seed, so that a new leader is found while the brokers in `--brokers` are down.
     const seeds = [...cluster.addresses, ...(await cluster.nodes())]
-    const client = clusterAt(seeds, { acks: settings.acks === 'all' ? 'all' : 1, bufferBytes: Number.MAX_SAFE_INTEGER })
+    // The caller limits each call, which should stay one request.
+    const limits = { bufferBytes: Number.MAX_SAFE_INTEGER, requestBytes: 4 << 20 }
+    const client = clusterAt(seeds, { acks: settings.acks === 'all' ? 'all' : 1, ...limits })
     return new BatchSender(client, topic, settings, retries)
   }
 

@@ -24,6 +24,8 @@ export interface ConnectOptions {
   readonly compression?: Compression | undefined
   /** The most bytes of records that are queued or in flight. Further calls wait for room. 32 MiB by default. */
   readonly bufferBytes?: number | undefined
+  /** The most bytes of a request with records, unless one record is larger. 1,000,000 by default. */
+  readonly requestBytes?: number | undefined
   /** How long a call keeps trying. 120 s by default. */
   readonly timeoutMs?: number | undefined
   /** How long a broker may take to respond before the client reconnects. 30 s by default. */

@@ -7,6 +7,8 @@ import { type ErrorDetails, KafkaError } from '../api/errors.ts'
 const refused = (advice = '') => ['REFUSED', advice] as const
 const tooLarge = ['TOO_LARGE', "Send smaller records, or raise the topic's max.message.bytes."] as const
 
+const quotaAdvice = 'Ask less of the broker, or raise its quota.'
+
 const fenced = [
   'FENCED',
   'Another client has the same transactionalId, an outage has cost this one its epoch, or the id has expired. Let this process end.',
@@ -16,11 +18,14 @@ const fenced = [
 const known: Partial<Record<KafkaErrorName, readonly [ErrorCode, advice: string]>> = {
   UNKNOWN_TOPIC_OR_PARTITION: ['NOT_FOUND', 'Check the name of the topic, or create it.'],
   TOPIC_ALREADY_EXISTS: ['ALREADY_EXISTS', ''],
+  THROTTLING_QUOTA_EXCEEDED: ['OVERLOADED', quotaAdvice],
   MESSAGE_TOO_LARGE: tooLarge,
   RECORD_LIST_TOO_LARGE: tooLarge,
   TOPIC_AUTHORIZATION_FAILED: refused('The user needs an ACL on the topic: Write to produce, Read to consume.'),
   GROUP_AUTHORIZATION_FAILED: refused('The user needs the ACL Read on the group.'),
-  CLUSTER_AUTHORIZATION_FAILED: refused('To produce, the user needs the ACL Write on a topic.'),
+  CLUSTER_AUTHORIZATION_FAILED: refused(
+    'To produce, the user needs the ACL Write on a topic, and before Kafka 2.8 also IdempotentWrite on the cluster.',
+  ),
   INVALID_TOPIC_EXCEPTION: refused('A name has up to 249 letters, digits, dots, hyphens and underscores.'),
   INVALID_SESSION_TIMEOUT: refused(
     "Choose a sessionTimeoutMs between the broker's group.min.session.timeout.ms and group.max.session.timeout.ms.",
@@ -69,6 +74,8 @@ export function brokerError(
 /** A broker's own words, in brackets. */
 export const quoted = (text: string | null | undefined): string =>
   text ? ` (${printable(text.slice(0, 500)).replace(/\.$/, '')})` : ''
+
+export const throttled = (): KafkaError => new KafkaError('OVERLOADED', `A quota throttles this client. ${quotaAdvice}`)
 
 export function noLeader(topic: string, partition: number): KafkaError {
   const details = { brokerError: 'LEADER_NOT_AVAILABLE', topic, partition }

@@ -8,7 +8,7 @@ import { KafkaError } from '../api/errors.ts'
 import { type Address, addressText, type Host } from '../api/host.ts'
 import { closedError } from '../core/failures.ts'
 import type { Settings } from '../core/settings.ts'
-import { brokerError } from './broker-errors.ts'
+import { brokerError, throttled } from './broker-errors.ts'
 import { Connection, type ConnectionDeps, type RequestBody } from './connection.ts'
 import { type Login, SaslLogin } from './login.ts'
 import { type Request, requests } from './requests.ts'
@@ -119,11 +119,7 @@ export class Cluster implements ConnectionDeps {
 
   /** What a timeout quotes, if a quota has lately held back the client. */
   get throttling(): KafkaError | null {
-    if (this.host.clock.monotonicMs() >= this.#throttledUntilMs + throttleMemoryMs) return null
-    return new KafkaError(
-      'OVERLOADED',
-      'A quota of the broker throttles this client. Ask less of it, or raise the quota.',
-    )
+    return this.host.clock.monotonicMs() < this.#throttledUntilMs + throttleMemoryMs ? throttled() : null
   }
 
   noteThrottle(untilMs: number): void {

@@ -153,7 +153,7 @@ describe('a connection', () => {
       void rig.network.once(
         apis.produce,
         async ({ forward }) => ({ ...(await forward()), throttleTimeMs: 5000 }),
-        () => rig.sleep(5000).then(() => undefined),
+        () => rig.sleep(5000 - rig.nowMs).then(() => undefined),
       )
       const topic = rig.connect({ requestTimeoutMs: 1000 }).topic('t')
       for (const value of [1, 2]) await topic.produce({ value })

@@ -14,6 +14,7 @@ export const passwordMechanisms = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN'] as
 const names = [
   ...['clientId', 'tls', 'user', 'password', 'mechanism', 'token', 'tokenExtensions', 'acks', 'compression'],
   ...['bufferBytes', 'timeoutMs', 'requestTimeoutMs', 'transactionalId', 'transactionTimeoutMs', 'onError'],
+  'requestBytes',
 ] satisfies string[]
 
 /** Options of other clients, and what to use instead. */
@@ -60,6 +61,8 @@ export function checkedOptions(options: ConnectOptions) {
     isIdempotent: acks === 'all',
     compression: oneOf('compression', options.compression ?? 'none', codecs),
     bufferBytes: wholeNumber('bufferBytes', options.bufferBytes ?? 32 << 20, 1024),
+    // Azure Event Hubs closes a connection at 1,046,528 bytes.
+    requestBytes: wholeNumber('requestBytes', options.requestBytes ?? 1_000_000, 16 << 10),
     timeoutMs: durationMs('timeoutMs', options.timeoutMs ?? 120_000, 1),
     requestTimeoutMs,
     // Shorter, because the client may have other brokers to try.

@@ -71,7 +71,15 @@ function tlsOpener(options: ConnectionOptions): Open {
     throw new TidelogError('CONFIG', `The key or certificate in tls cannot be used: ${asError(error).message}`, error)
   }
   // Node sends no server name by itself, and proxies route by it.
-  return to => connectTls({ ...(isIP(to.host) === 0 && { servername: to.host }), ...options, ...to })
+  return to => connectTls({ ...serverNameOf(to.host), ...options, ...to })
+}
+
+/**
+ * Java's brokers end a handshake whose server name has a final dot or an underscore. Without a server name, Node checks
+ * the certificate against the host.
+ */
+function serverNameOf(host: string): { servername?: string } {
+  return isIP(host) !== 0 || host.includes('_') ? {} : { servername: host.replace(/\.$/, '') }
 }
 
 const addressAdvice =

@@ -263,7 +263,13 @@ describe("a producer's identity", () => {
         retire: () => {},
         discard: () => {},
       }
-      const deps = { codecs: host.codecs, ids, reporter: new Reporter(host, undefined), release() {} }
+      const deps = {
+        codecs: host.codecs,
+        ids,
+        reporter: new Reporter(host, undefined),
+        requestBytes: 1e6,
+        release() {},
+      }
       const queue = new PartitionQueue(deps, 't', 0)
       const sequences = [2 ** 31 - 2, 1, 5, 1].map(count => {
         const call = new Call({ name: 't', compression: 'none', mayCreate: false }, 1, [0, 0], () => {})

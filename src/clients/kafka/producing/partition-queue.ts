@@ -6,6 +6,7 @@
  * then decides. The errors of later batches may only be its consequence.
  */
 import type { TidelogError } from '../../../base/errors.ts'
+import { invariant } from '../../../base/invariant.ts'
 import type { Codecs } from '../../../io/compute.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
@@ -21,6 +22,7 @@ export interface QueueDeps {
   readonly codecs: Codecs
   readonly ids: Pick<ProducerIds, 'current' | 'retire' | 'discard' | 'transactions'>
   readonly reporter: Reporter
+  readonly requestBytes: number
   /** Called with the memory of records that have left the queue. */
   release(bytes: number): void
 }
@@ -39,33 +41,59 @@ const inFlightMax = 5
 /** A deposed leader also reports wrong sequence numbers, so the client first tries again with fresh metadata. */
 const sequenceRetries = 2
 
+/**
+ * Where the attempts so far may have stored a batch. If each was told that the topic is missing, it can only be in a
+ * deleted topic.
+ */
+type Doubt = 'nowhere' | 'in a deleted topic' | 'anywhere'
+
+/** A batch with sequence numbers. Each attempt sends the same bytes. */
+interface Numbered {
+  readonly bytes: Buffer
+  readonly doubt: Doubt
+  readonly sentMs: number
+  readonly sequenceErrors: number
+}
+
+/**
+ *     open ──► closed ──► in flight ──► stored
+ *                ▲          ▲   │
+ *                │          │   ▼
+ *                └───────── failed
+ *
+ * A failed batch loses its numbers, and is closed again, only if it is stored nowhere.
+ */
+type BatchState =
+  | { readonly is: 'open' | 'closed' | 'stored' }
+  | ({ readonly is: 'in flight' } & Numbered)
+  | ({ readonly is: 'failed'; readonly failure: Failure } & Numbered)
+
 export class Batch {
   readonly entries: Entry[]
   readonly compression: Compression
   readonly isSerial: boolean
   bytes = 0
-  isOpen: boolean
-  /** The batch as it is sent, once it has sequence numbers. */
-  numbered: Buffer | null = null
-  isInFlight = false
-  /** Set for good once an attempt may have stored the batch. */
-  isUnknown = false
-  /** False while each such attempt was told that the topic is missing. It can then only be in a deleted topic. */
-  mayBeInNewTopic = false
-  isStored = false
-  failure: Failure | null = null
-  sequenceErrors = 0
-  sentMs = 0
+  state: BatchState
 
-  constructor(entries: Entry[], isOpen: boolean) {
+  constructor(entries: Entry[], is: 'open' | 'closed') {
     this.entries = entries
     const { compression, isSerial = false } = (entries[0] as Entry).call.destination
     this.compression = compression
     this.isSerial = isSerial
-    this.isOpen = isOpen
+    this.state = { is }
     for (const { bytes } of entries) this.bytes += bytes
   }
+
+  /** The most that it takes in a request. The sizes of entries are estimates, and compression may add a little. */
+  get sentBytesMax(): number {
+    if ('bytes' in this.state) return this.state.bytes.length
+    return 100 + Math.ceil(this.bytes * 1.04) + 10 * this.entries.length
+  }
 }
+
+const isNumbered = ({ state }: Batch) => state.is !== 'open' && state.is !== 'closed'
+const isUnknown = ({ state }: Batch) => 'doubt' in state && state.doubt !== 'nowhere'
+const mayBeStored = (batch: Batch) => batch.state.is === 'stored' || isUnknown(batch)
 
 export class PartitionQueue {
   readonly topic: string
@@ -85,13 +113,15 @@ export class PartitionQueue {
   #isKnown = false
   #hasFailed = false
   #isIdentityVoid = false
-  #bytesMax = batchBytesMax
+  #bytesMax: number
 
   constructor(deps: QueueDeps, topic: string, partition: number) {
     this.#deps = deps
     this.topic = topic
     this.partition = partition
     this.failures = new Failures(deps.reporter)
+    // Two full batches fit into a request.
+    this.#bytesMax = Math.min(batchBytesMax, 0.45 * deps.requestBytes)
   }
 
   get isEmpty(): boolean {
@@ -108,21 +138,22 @@ export class PartitionQueue {
 
   add(entry: Entry): void {
     const last = this.#batches.at(-1)
-    if (last?.isOpen) {
-      last.isOpen =
-        last.bytes + entry.bytes <= this.#bytesMax && last.compression === entry.call.destination.compression
+    if (last?.state.is === 'open') {
+      if (last.bytes + entry.bytes <= this.#bytesMax && last.compression === entry.call.destination.compression) {
+        last.entries.push(entry)
+        last.bytes += entry.bytes
+        return
+      }
+      last.state = { is: 'closed' }
     }
-    if (!last?.isOpen) this.#batches.push(new Batch([entry], true))
-    else {
-      last.entries.push(entry)
-      last.bytes += entry.bytes
-    }
+    this.#batches.push(new Batch([entry], 'open'))
   }
 
   /** The batch that may be sent now. */
   next(): Batch | null {
     if (this.#isIdentityVoid && this.inFlight === 0) {
-      for (const batch of this.#batches) batch.isUnknown = batch.mayBeInNewTopic
+      for (const batch of this.#batches)
+        if (batch.state.is === 'failed' && batch.state.doubt === 'in a deleted topic') batch.state = { is: 'closed' }
       this.#renumber()
     }
     if (this.#hasFailed || this.#isIdentityVoid) return null
@@ -130,48 +161,55 @@ export class PartitionQueue {
     const window = Math.min(this.#isKnown ? inFlightMax : 1, this.#batches.length)
     for (let at = 0; at < window; at++) {
       const batch = this.#batches[at] as Batch
-      if (!batch.isInFlight && !batch.isStored) return batch
+      if (batch.state.is !== 'in flight' && batch.state.is !== 'stored') return batch
     }
     return null
   }
 
   /** Returns the bytes to send, or null if the batch has failed because it cannot be compressed. Needs `hasIdentity`. */
   send(batch: Batch, broker: Broker): Buffer | null {
+    const former = batch.state.is === 'failed' ? batch.state : null
+    let bytes: Buffer
     try {
-      batch.numbered ??= this.#number(batch)
+      bytes = former?.bytes ?? this.#number(batch)
     } catch (error) {
       this.#replace(batch, [], () => ({ status: 'not stored', error: error as TidelogError }))
       return null
     }
-    batch.isInFlight = true
-    batch.sentMs = this.#deps.reporter.host.clock.monotonicMs()
+    const sentMs = this.#deps.reporter.host.clock.monotonicMs()
+    const doubt = former?.doubt ?? 'nowhere'
+    batch.state = { is: 'in flight', bytes, doubt, sentMs, sequenceErrors: former?.sequenceErrors ?? 0 }
     this.broker = broker
     this.inFlight++
-    return batch.numbered
+    return bytes
   }
 
   confirm(batch: Batch, baseOffset: number): void {
     const { partition } = this
-    batch.isStored = true
+    batch.state = { is: 'stored' }
     batch.entries.forEach(({ call, index }, at) => {
       call.settle(index, { partition, offset: baseOffset + at })
     })
     // A stored batch behind a failed one stays, because it takes a place among the five that the broker remembers.
-    while (this.#batches[0]?.isStored) {
+    while (this.#batches[0]?.state.is === 'stored') {
       this.#release((this.#batches.shift() as Batch).entries)
       this.#isKnown = this.#identity !== anonymous && !this.isEmpty && !batch.isSerial
       this.failures.reset()
     }
-    this.#land(batch)
+    this.#land()
   }
 
   fail(batch: Batch, failure: Failure): void {
-    batch.failure = failure
-    batch.isUnknown ||= failure.kind === 'unknown'
-    batch.mayBeInNewTopic ||= failure.kind === 'unknown' && failure.error.code !== 'NOT_FOUND'
-    if (failure.kind === 'unknown') this.#deps.ids.transactions?.onUncertain()
+    const { state } = batch
+    invariant(state.is === 'in flight', 'only a batch in flight fails')
+    let { doubt } = state
+    if (failure.kind === 'unknown') {
+      doubt = failure.error.code === 'NOT_FOUND' && doubt !== 'anywhere' ? 'in a deleted topic' : 'anywhere'
+      this.#deps.ids.transactions?.onUncertain()
+    }
+    batch.state = { ...state, is: 'failed', failure, doubt }
     this.#hasFailed = true
-    this.#land(batch)
+    this.#land()
   }
 
   /** Call when the topic is a new one. Its broker may know the queue's producer id as that of another producer. */
@@ -189,25 +227,25 @@ export class PartitionQueue {
   /** Settles the records of cancelled calls. They are `not stored` only if they can be taken out of their batches. */
   withdraw(): void {
     const isCancelled = ({ call }: Entry) => call.cancelled !== null
-    const affected = this.#batches.filter(batch => !batch.isStored && batch.entries.some(isCancelled))
-    const giveUp = ({ entries, isSerial, isInFlight }: Batch) => {
-      if (isSerial && isInFlight) return
+    const affected = this.#batches.filter(batch => batch.state.is !== 'stored' && batch.entries.some(isCancelled))
+    const giveUp = ({ entries, isSerial, state }: Batch) => {
+      if (isSerial && state.is === 'in flight') return
       for (const { call, index } of entries)
         if (call.cancelled) call.settle(index, { status: 'unknown', error: call.cancelled })
     }
-    for (const batch of affected) if (batch.isUnknown) giveUp(batch)
+    for (const batch of affected) if (isUnknown(batch)) giveUp(batch)
     // A batch of unknown outcome is retried as long as a call waits for it, and needs the batches before it.
-    const isNeeded = (batch: Batch) => batch.isUnknown && !batch.isStored && !batch.entries.every(isCancelled)
-    if (this.inFlight === 0 && affected.some(batch => batch.numbered !== null) && !this.#batches.some(isNeeded)) {
+    const isNeeded = (batch: Batch) => isUnknown(batch) && !batch.entries.every(isCancelled)
+    if (this.inFlight === 0 && affected.some(isNumbered) && !this.#batches.some(isNeeded)) {
       this.#renumber()
     }
     this.#batches = this.#batches.flatMap(batch => {
-      if (batch.numbered !== null) giveUp(batch)
-      if (batch.numbered !== null || !batch.entries.some(isCancelled)) return batch
+      if (isNumbered(batch)) giveUp(batch)
+      if (isNumbered(batch) || !batch.entries.some(isCancelled)) return batch
       const { kept = [], gone = [] } = Object.groupBy(batch.entries, entry => (isCancelled(entry) ? 'gone' : 'kept'))
       for (const { call, index } of gone) call.settle(index, { status: 'not stored', error: call.cancelled! })
       this.#release(gone)
-      return kept.length === 0 ? [] : new Batch(kept, batch.isOpen)
+      return kept.length === 0 ? [] : new Batch(kept, batch.state.is === 'open' ? 'open' : 'closed')
     })
     if (this.isEmpty) this.failures.reset()
   }
@@ -226,12 +264,10 @@ export class PartitionQueue {
     const compress = (records: Buffer) => codecs.compress(codec, null, records)
     const bytes = buildBatch(entries, codec === 'none' ? numbers : { ...numbers, compression: { codec, compress } })
     this.#sequence = (this.#sequence + entries.length) % 2 ** 31
-    batch.isOpen = false
     return bytes
   }
 
-  #land(batch: Batch): void {
-    batch.isInFlight = false
+  #land(): void {
     if (--this.inFlight > 0 || !this.#hasFailed) return
     this.#hasFailed = false
     this.#isKnown = false
@@ -243,21 +279,28 @@ export class PartitionQueue {
   }
 
   #recover(oldest: Batch): void {
-    const { kind, error, causes } = oldest.failure as Failure
-    const isSequenceLost = kind === 'sequence' && oldest.sequenceErrors++ >= sequenceRetries
+    const { state } = oldest
+    invariant(state.is === 'failed', 'the oldest batch has failed when none is in flight after a failure')
+    const { kind, error, causes } = state.failure
+    const isSequenceLost = kind === 'sequence' && state.sequenceErrors >= sequenceRetries
+    if (kind === 'sequence') oldest.state = { ...state, sequenceErrors: state.sequenceErrors + 1 }
     if (kind !== 'content' && kind !== 'refused') {
-      this.failures.note(error, oldest.sentMs)
+      this.failures.note(error, state.sentMs)
       if (!isSequenceLost) return
       this.#deps.ids.discard()
-    } else if (!oldest.isUnknown) this.#refuse(oldest, kind === 'content', error, causes)
-    const isUnused = kind === 'content' && !this.#batches.some(({ isStored, isUnknown }) => isStored || isUnknown)
+    } else if (!isUnknown(oldest)) this.#refuse(oldest, kind === 'content', error, causes)
+    const isUnused = kind === 'content' && !this.#batches.some(mayBeStored)
     if (!isUnused || this.#deps.ids.transactions === null) {
       this.#renumber(error)
       return
     }
     // A transaction cannot change its epoch, so the parts of a refused batch take that batch's sequence numbers.
-    this.#sequence = readBatchHeader(oldest.numbered as Buffer).baseSequence
-    for (const batch of this.#batches) batch.numbered = null
+    this.#sequence = readBatchHeader(state.bytes).baseSequence
+    this.#unnumber()
+  }
+
+  #unnumber(): void {
+    for (const batch of this.#batches) if (isNumbered(batch)) batch.state = { is: 'closed' }
   }
 
   /** Fails the records that caused a refusal. If the broker does not name them, halves of the batch find them. */
@@ -275,7 +318,7 @@ export class PartitionQueue {
   /** Puts `parts` in the place of `batch`, and fails its records that are in no part. */
   #replace(batch: Batch, parts: readonly Entry[][], outcomeOf: (at: number) => Failed): void {
     const kept = new Set(parts.flat())
-    const successors = parts.filter(part => part.length > 0).map(part => new Batch(part, false))
+    const successors = parts.filter(part => part.length > 0).map(part => new Batch(part, 'closed'))
     this.#batches.splice(this.#batches.indexOf(batch), 1, ...successors)
     batch.entries.forEach((entry, at) => {
       if (!kept.has(entry)) entry.call.settle(entry.index, outcomeOf(at))
@@ -288,14 +331,11 @@ export class PartitionQueue {
     const { topic, partition } = this
     const why = cause === undefined ? '' : ` ${cause.message}`
     const message = `An attempt to produce to ${topic} had no certain outcome, and cannot be repeated safely.${why}`
-    for (const batch of this.#batches.filter(({ isStored, isUnknown }) => isStored || isUnknown)) {
+    for (const batch of this.#batches.filter(mayBeStored)) {
       const error = new KafkaError('REFUSED', message, { ...(cause as KafkaError), topic, partition, cause })
       this.#replace(batch, [], () => ({ status: 'unknown', error }))
     }
-    for (const batch of this.#batches) {
-      batch.numbered = null
-      batch.sequenceErrors = 0
-    }
+    this.#unnumber()
     if (this.#deps.ids.transactions === null) this.retire()
     else {
       // Only the coordinator can give another epoch, after the abort that these failures cause.

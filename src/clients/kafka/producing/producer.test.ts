@@ -402,3 +402,14 @@ describe("a call's deadline and signal", () => {
     }),
   )
 })
+
+it(
+  'a burst of records without keys is spread over the partitions, and still fills its batches',
+  rigged({ topics: { t: 6 } }, async rig => {
+    const topic = rig.connect().topic('t')
+    const places = await topic.produce(range(2000).map(() => ({ value: 'x'.repeat(500) })))
+    const counts = range(6).map(partition => places.filter(place => place.partition === partition).length)
+    assert.ok(Math.min(...counts) > 300, `${counts}`)
+    assert.equal(sentBatches(rig).length, 6)
+  }),
+)

@@ -32,9 +32,10 @@ interface ProducedTopic {
   /** When the client asked for the latest metadata that it got. */
   askedMs: number
   usedMs: number
-  /** The partition of records without a key, and the round of requests for which it was chosen. */
+  /** The partition of records without a key, the round of requests for which it was chosen, and what it has got. */
   keyless: number
   keylessRound: number
+  keylessBytes: number
 }
 
 /** How long a topic may be missing: one that the broker is creating, and one that is still new to some brokers. */
@@ -45,6 +46,8 @@ const waitingBytesMin = 256 << 20
 const idleMsMax = 300_000
 /** Deadlines that are closer together than this share one pass over the queues. */
 const sweepGapMs = 20
+/** Records without a key move on to the next partition after this much, as with Java's default `batch.size`. */
+const keylessBytesMax = 16 << 10
 
 export class Producer {
   readonly #cluster: Cluster
@@ -82,6 +85,7 @@ export class Producer {
       codecs: host.codecs,
       ids: this.#ids,
       reporter,
+      requestBytes: cluster.settings.requestBytes,
       release: bytes => (this.#queuedBytes -= bytes),
     }
     this.#refresher = new MetadataRefresher(cluster, (...update) => this.#onMetadata(...update))
@@ -211,6 +215,7 @@ export class Producer {
         failures: new Failures(reporter),
         metadata: null,
         keyless,
+        keylessBytes: 0,
         ...times,
       }
       this.#topics.set(name, topic)
@@ -313,14 +318,16 @@ export class Producer {
       return new TidelogError('USAGE', `The partitioner failed: ${messageOf(error)}`, error)
     }
     if (key !== null) return partitionOfKey(key, leaders.length)
-    // The records without a key of one round share a batch. The next round takes the next partition that works.
-    if (topic.keylessRound !== this.#round) {
+    // A few records without a key share a batch. Further ones, and the next round, take the next partition that works.
+    if (topic.keylessRound !== this.#round || topic.keylessBytes >= keylessBytesMax) {
       topic.keylessRound = this.#round
+      topic.keylessBytes = 0
       for (let tries = leaders.length; tries >= 0; tries--) {
         topic.keyless = (topic.keyless + 1) % leaders.length
         if (leaders[topic.keyless] !== null && topic.queues.get(topic.keyless)?.failures.last == null) break
       }
     }
+    topic.keylessBytes += entry.bytes
     return topic.keyless
   }
 
@@ -412,7 +419,7 @@ export class Producer {
     const key = `${lacksRoom} ${message}`
     if (!known.has(key)) {
       const failing = topic.queues.values().find(queue => queue.failures.last !== null)
-      const last = topic.failures.last ?? failing?.failures.last ?? this.#ids.failures.last
+      const last = topic.failures.last ?? failing?.failures.last ?? this.#ids.failures.last ?? this.#cluster.throttling
       const full = new TidelogError('OVERLOADED', `${message} The buffer (bufferBytes) had no room for it.`)
       known.set(key, lacksRoom && last === null ? full : timedOut(message, last))
     }

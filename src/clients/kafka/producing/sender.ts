@@ -50,7 +50,8 @@ interface Draft {
 
 type PartitionResponse = Body<typeof requests.produce.api.response>['responses'][number]['partitionResponses'][number]
 
-const requestBytesMax = 4 << 20
+/** What a request and each of its batches take at most, beside the names in them. */
+const framingBytes = { request: 50, batch: 20 }
 /** Requests in flight to one broker. A batch that can still grow waits earlier, which saves requests under load. */
 const requestsMax = { open: 2, full: 5 }
 
@@ -68,11 +69,14 @@ export class Sender {
   /** The queues that wait for each connection that is not ready. */
   readonly #connecting = new Map<Connection, Set<PartitionQueue>>()
   readonly #checked = new WeakSet<Connection>()
+  /** What the batches of one request may take. */
+  readonly #bytesMax: number
   #hasSent = false
   #isClosed = false
 
   constructor(cluster: Cluster, ids: ProducerIds, fields: RequestFields | undefined, owner: SenderOwner) {
-    const { requestTimeoutMs, isIdempotent } = cluster.settings
+    const { requestTimeoutMs, isIdempotent, requestBytes, clientId, transactionalId } = cluster.settings
+    this.#bytesMax = requestBytes - framingBytes.request - Buffer.byteLength(clientId + (transactionalId ?? ''))
     this.#cluster = cluster
     this.#ids = ids
     // The broker gives up first, which keeps the connection.
@@ -111,14 +115,18 @@ export class Sender {
       if (batch === null || broker === null) continue
       const connection = this.#pool.to(broker)
       if (!connection.isReady || this.#connecting.has(connection)) this.#awaitConnection(connection, queue)
-      else if ((this.#inFlight.get(connection) ?? 0) < (batch.isOpen ? requestsMax.open : requestsMax.full)) {
+      else if (connection.throttledUntilMs > nowMs) this.#alarm.setBy(connection.throttledUntilMs)
+      else if (
+        (this.#inFlight.get(connection) ?? 0) < (batch.state.is === 'open' ? requestsMax.open : requestsMax.full)
+      ) {
         const draft = drafts.get(connection) ?? { connection, parts: [], bytes: 0 }
-        if (draft.bytes >= requestBytesMax) continue
+        const framing = framingBytes.batch + queue.topic.length
+        if (draft.parts.length > 0 && draft.bytes + framing + batch.sentBytesMax > this.#bytesMax) continue
         const bytes = queue.send(batch, broker)
         if (bytes === null) this.wake()
         else {
           draft.parts.push({ topic: queue.topic, queue, batch, bytes })
-          draft.bytes += bytes.length
+          draft.bytes += framing + bytes.length
           drafts.set(connection, draft)
         }
       }

@@ -382,8 +382,11 @@ export class Fetcher {
       if (errorCode === 0 && member.cursor.version === member.version) member.cursor.fetchedAtMs = wallMs
     }
     for (const [member, part] of parts) {
-      if (!this.#isCurrent(member)) continue
       const { cursor } = member
+      if (!this.#isCurrent(member)) {
+        this.#due.add(cursor)
+        continue
+      }
       const { replica } = cursor
       const isUnchanged = part === undefined && isIncremental
       const error = isUnchanged ? null : this.#apply(member, part, { broker, bytes, first })
