@@ -80,7 +80,8 @@ export async function transactionalLog(stage: Stage): Promise<void> {
     (await committedValues(stage.broker, topic, 0)).includes('+b6'),
   )
 
-  const due = (await storedLines(stage, topic)).filter(line => line.includes('+'))
+  const lines = await storedLines(stage, topic)
+  const due = lines.filter(line => line.includes('+'))
   for (let from = 0; from <= last.offset + 1; from++) {
     const wanted = due.filter(line => Number.parseInt(line, 10) >= from)
     // The first read also waits for a record that must not come.
@@ -88,6 +89,14 @@ export async function transactionalLog(stage: Stage): Promise<void> {
       from === 0 ? { count: due.length + 1, timeoutMs: 5_000 } : { count: wanted.length, timeoutMs: waitMs }
     const { records } = await b.ask('consume', { topic, partition: 0, from, isolation: 'read_committed', ...limits })
     same(`what Java reads from offset ${from}`, records.map(lineOf), wanted)
+  }
+  const waiting = readLines(log, 0)
+  await sleep(1000)
+  await end(a, false)
+  const all = [...due, ...lines.filter(line => line.includes('behind the open one'))]
+  same('what a read gives that began before the abort', await waiting, all)
+  for (let from = 0; from <= last.offset + 1; from++) {
+    const wanted = all.filter(line => Number.parseInt(line, 10) >= from)
     same(`what is read from offset ${from}`, await readLines(log, from), wanted)
   }
 }

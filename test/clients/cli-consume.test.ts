@@ -20,7 +20,7 @@ async function stop(command: Command): Promise<string> {
   return stdout
 }
 
-it('consume prints aborted and open transactions only with the isolation level uncommitted', async () => {
+it('consume prints aborted and open transactions only with the isolation level uncommitted, and else waits for open ones', async () => {
   await using broker = await startBroker()
   await broker.createTopic('t')
   const cli = new Cli(broker.bootstrap)
@@ -32,13 +32,23 @@ it('consume prints aborted and open transactions only with the isolation level u
   })
   await assert.rejects(aborted, /abort/)
   await kafka.transaction(tx => tx.produce(topic, { value: 'committed' }))
-  await kafka.transaction(async tx => {
+  const waiting = await kafka.transaction(async tx => {
     await tx.produce(topic, { value: 'open' })
-    const read = (flags: string) => cli.text(`consume t ${flags}`.split(' '))
-    const flags = ['--isolation committed', '-g a', '-o beginning', '-g b --isolation uncommitted']
-    const all = 'aborted\ncommitted\nopen\n'
-    assert.deepEqual(await Promise.all(flags.map(read)), ['committed\n', 'committed\n', all, all])
+    await topic.produce({ value: 'behind' })
+    const argsOf = (flags: string) => `consume t ${flags}`.split(' ')
+    for (const flags of ['-o beginning', '-g b --isolation uncommitted'])
+      assert.equal(await cli.text(argsOf(flags)), 'aborted\ncommitted\nopen\nbehind\n')
+    const readers = ['--isolation committed', '-g a'].map(flags => cli.start(argsOf(flags)))
+    for (const reader of readers) {
+      await eventually(waitMsMax, 'the note', () => /a transaction is open at offset 4 of t-0/.test(reader.stderr))
+      assert.equal(reader.stdout, 'committed\n')
+    }
+    return readers
   })
+  for (const reader of waiting) {
+    const { code, stdout } = await reader.ended()
+    assert.deepEqual([code, stdout], [0, 'committed\nopen\nbehind\n'])
+  }
 })
 
 it('consume --follow prints each record once through a kill of its broker, with and without a group', async () => {

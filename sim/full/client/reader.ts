@@ -1,4 +1,5 @@
 /** A program that reads topics without a group: each from its start for ever, and again and again up to its end. */
+import type { KafkaError } from '../../../src/clients/kafka/api/errors.ts'
 import type { ReadOptions } from '../../../src/clients/kafka/api/types.ts'
 import { formatError } from '../../single/world.ts'
 import type { Placed } from '../../transactions/oracle.ts'
@@ -113,7 +114,8 @@ export class Reader {
       if (options.until === 'never' && !signal.aborted)
         process.broken('read ends', `${reading.topic}, without an error`)
     } catch (error) {
-      process.broken('read ends', `${reading.topic}: ${formatError(error)}`)
+      const isCancelled = options.until !== 'never' && signal.aborted && (error as KafkaError).code === 'CANCELLED'
+      if (!isCancelled) process.broken('read ends', `${reading.topic}: ${formatError(error)}`)
     }
     this.#iterations--
   }

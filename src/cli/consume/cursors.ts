@@ -2,7 +2,7 @@
 import { exitCodes, type TidelogError } from '../../base/errors.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import type { Cluster } from '../../clients/kafka/connections/cluster.ts'
-import { isPassing, Reporter } from '../../clients/kafka/core/failures.ts'
+import { isPassing, placeText, Reporter } from '../../clients/kafka/core/failures.ts'
 import type { Cursor, Problem } from '../../clients/kafka/reading/cursor.ts'
 import { Fetcher } from '../../clients/kafka/reading/fetcher.ts'
 import { CliError, isLasting } from '../terminal/failure.ts'
@@ -11,7 +11,7 @@ import type { ConsumedRecord, Printer } from './format.ts'
 
 export interface PrintOptions {
   readonly follow: boolean
-  /** Whether to use the isolation level `read_committed`, which reads only up to the first open transaction. */
+  /** Whether to use the isolation level `read_committed`, which waits for open transactions. */
   readonly isCommitted?: boolean
   readonly signal: AbortSignal
   /** Is also called without records while none arrive. */
@@ -19,6 +19,8 @@ export interface PrintOptions {
 }
 
 const idleMs = 250
+/** A shorter wait for a transaction is not worth a note. */
+const quietMs = 1000
 /** Batches share a write until they have this much, which compression may hide in a few bytes. */
 const write = { bytesMax: 1 << 20, recordBytes: 100 }
 
@@ -46,6 +48,7 @@ export async function printCursors(
   const changed = new Set(cursors)
   let failure: TidelogError | null = null
   let wake = () => {}
+  const checkTransactions = transactionWatch(client.settings.timeoutMs)
   const fetcher = new Fetcher(client, silentReporter(client), isCommitted ? 'committed' : 'uncommitted', {
     onChange(cursor) {
       changed.add(cursor)
@@ -63,6 +66,7 @@ export async function printCursors(
       const [cursor] = changed
       if (failure !== null && !cursor?.hasBatches) throw failure
       if (cursor === undefined) {
+        if (isCommitted) checkTransactions(open)
         await new Promise<void>(resolve => {
           const timer = setTimeout(resolve, idleMs)
           wake = () => resolve(clearTimeout(timer))
@@ -87,6 +91,22 @@ export async function printCursors(
   } finally {
     unsubscribe()
     fetcher.close()
+  }
+}
+
+/** Returns a check for when there is nothing to print. It tells of a wait for an open transaction, and limits it. */
+function transactionWatch(waitMsMax: number): (cursors: ReadonlySet<Cursor>) => void {
+  let wait = { text: '', sinceMs: 0, isTold: false }
+  return cursors => {
+    const held = cursors.values().find(cursor => cursor.awaitsTransaction)
+    if (held === undefined) return
+    const text = `a transaction is open at ${placeText({ ...held, offset: held.endOffset as number })}`
+    if (text !== wait.text) wait = { text, sinceMs: performance.now(), isTold: false }
+    const waitedMs = performance.now() - wait.sinceMs
+    if (waitedMs >= waitMsMax) throw new CliError(exitCodes.runtime, `${text}, so later records were not printed`)
+    if (waitedMs < quietMs || wait.isTold) return
+    wait.isTold = true
+    note(`${text}; waiting up to ${waitMsMax / 1000} s for its end`)
   }
 }
 

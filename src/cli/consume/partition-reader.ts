@@ -12,18 +12,25 @@ import { note } from '../terminal/output.ts'
 import type { OffsetSpec } from '../terminal/values.ts'
 import { type PrintOptions, printCursors, silentReporter } from './cursors.ts'
 
+interface ReadOptions extends PrintOptions {
+  readonly from: OffsetSpec
+  /** A sample ends at the first open transaction, and does not wait for the records behind it. */
+  readonly isSample?: boolean
+}
+
 export async function readPartitions(
   cluster: ClusterConnection,
   topic: TopicFacts,
-  options: PrintOptions & { readonly from: OffsetSpec },
+  options: ReadOptions,
 ): Promise<void> {
   const client = clusterAt(cluster.addresses)
   const reporter = silentReporter(client)
   const ranges = await cluster.ranges(topic, options.isCommitted)
   const starts = await offsetsOf(cluster, topic, ranges, options.from)
+  const ends = options.isCommitted && !options.isSample && !options.follow ? await cluster.ranges(topic) : ranges
   const cursors = topic.partitions.map(({ partition }) => {
     const cursor = new Cursor(reporter, topic.name, partition, starts.get(partition)!)
-    if (!options.follow) cursor.stopAt = ranges.get(partition)!.end
+    if (!options.follow) cursor.stopAt = ends.get(partition)!.end
     return cursor
   })
   await printCursors(client, cursors, options, async (cursor, { error, resumeAt }) => {

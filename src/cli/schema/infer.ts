@@ -44,6 +44,7 @@ export async function inferSchema(name: string, { brokers, count }: BrokerFlags 
         from,
         follow: false,
         isCommitted: true,
+        isSample: true,
         signal,
         async print(records) {
           for (const { value } of records) if (value !== null) sample.add(value)

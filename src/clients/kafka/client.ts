@@ -58,7 +58,11 @@ export class KafkaClient implements Kafka {
   constructor(host: Host, settings: Settings) {
     const cluster = new Cluster(host, settings)
     const reporter = new Reporter(host, cluster.settings.onError)
-    this.#deps = { cluster, reporter, closed: this.#closed.signal }
+    const callersTransaction = () => {
+      const caller = host.context.getStore()
+      return caller instanceof OpenTransaction ? caller : null
+    }
+    this.#deps = { cluster, reporter, closed: this.#closed.signal, callersTransaction }
     this.#producer = new Producer(cluster, reporter)
     const { transactionalId } = cluster.settings
     this.#transactor = transactionalId === null ? null : new Transactor(cluster, reporter, transactionalId)

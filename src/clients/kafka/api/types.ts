@@ -274,9 +274,9 @@ export interface ReadOptions {
   readonly from?: Position
   /** `'end'`, the default, stops at the end offsets that apply when the iteration begins. */
   readonly until?: 'end' | 'never'
-  /** `'committed'`, the default, hides aborted transactions, and stops at the first open one. */
+  /** `'committed'`, the default, hides aborted transactions, and waits for open ones. */
   readonly isolation?: 'committed' | 'uncommitted'
-  /** Ends the iteration without an error. */
+  /** Makes a read to the end throw `CANCELLED`. With `until: 'never'`, it ends the iteration without an error. */
   readonly signal?: AbortSignal
 }
 

@@ -6,7 +6,6 @@ import { kafkaErrors } from '../../../wire/kafka-errors.ts'
 import type { ConnectOptions, ConsumeOptions, Delivery, Transactional } from '../api/types.ts'
 import {
   append,
-  collect,
   committed,
   cutOff,
   errorLog,
@@ -15,6 +14,7 @@ import {
   range,
   sorted,
   untilAborted,
+  visibleIn,
 } from '../testing/consumers.ts'
 import type { Exchange } from '../testing/network.ts'
 import { type Rig, rigged } from '../testing/rig.ts'
@@ -51,10 +51,7 @@ function copier(
 }
 
 /** What a reader of committed records sees, once the markers are written. */
-async function visible(rig: Rig, name = 'out'): Promise<unknown[]> {
-  await rig.sleep(500)
-  return collect(rig.connect().topic(name).read({ until: 'end' }), ({ value }) => value)
-}
+const visible = (rig: Rig, name = 'out') => visibleIn(rig, name)
 
 /** Waits for these offsets of the group, and for a repeat that might follow. Returns the output. */
 async function outputAt(rig: Rig, ...offsets: number[]): Promise<unknown[]> {

@@ -187,6 +187,7 @@ export class PartitionQueue {
   confirm(batch: Batch, baseOffset: number): void {
     const { partition } = this
     batch.state = { is: 'stored' }
+    this.#deps.ids.transactions?.onStored(this, { start: baseOffset, end: baseOffset + batch.entries.length })
     batch.entries.forEach(({ call, index }, at) => {
       call.settle(index, { partition, offset: baseOffset + at })
     })

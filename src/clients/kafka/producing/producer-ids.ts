@@ -15,6 +15,11 @@ export interface Identity {
   readonly producerEpoch: number
 }
 
+export interface OffsetRange {
+  readonly start: number
+  readonly end: number
+}
+
 /** A transactional producer has its identity from its coordinator, and cannot change it. */
 export interface InTransactions {
   readonly identity: Identity & { readonly transactionalId: string }
@@ -22,6 +27,7 @@ export interface InTransactions {
   includes(partition: TopicPartition): boolean
   /** An attempt to send a batch had no certain outcome, so its request may still arrive. */
   onUncertain(): void
+  onStored(partition: TopicPartition, offsets: OffsetRange): void
 }
 
 const epochMax = 32_766

@@ -95,6 +95,12 @@ export class Cursor {
     return this.stopAt === Number.POSITIVE_INFINITY
   }
 
+  /** With committed records only: whether all is fetched up to a transaction that is open before `stopAt`. */
+  get awaitsTransaction(): boolean {
+    const { start, endOffset, fetched } = this
+    return start === null && endOffset !== null && fetched.offset >= endOffset && !this.isEndless && !this.isFinished
+  }
+
   get isFinished(): boolean {
     return this.start === null && this.stopAt !== 'end' && this.fetched.offset >= this.stopAt
   }

@@ -203,8 +203,9 @@ export class Fetcher {
     if (this.#isClosed) return
     const { pool } = this.#cluster
     for (const { broker, lookups, checks } of plans) {
-      if (lookups.length > 0)
-        void this.#run(lookups, async () => listOffsets(pool.to(broker), lookups, this.#isolationLevel))
+      // A read to the end also owes the confirmed records that are behind an open transaction.
+      const level = lookups[0]?.cursor.isEndless ? this.#isolationLevel : 0
+      if (lookups.length > 0) void this.#run(lookups, async () => listOffsets(pool.to(broker), lookups, level))
       if (checks.length > 0) void this.#run(checks, async () => checkEpochs(pool.to(broker), checks))
     }
     for (const session of this.#sessions.values()) {

@@ -114,6 +114,23 @@ describe('read to the end', () => {
   )
 
   it(
+    'throws CANCELLED at its signal: before it begins, while it waits, or between two records',
+    rigged(one, async rig => {
+      await append(rig, range(0, 3))
+      const waiting = new AbortController()
+      const busy = new AbortController()
+      const records = rig.connect().topic('t').read({ signal: busy.signal })
+      await assert.rejects(
+        collect(records, () => busy.abort('why')),
+        { code: 'CANCELLED', cause: 'why' },
+      )
+      await assert.rejects(read(rig, { signal: busy.signal }), { code: 'CANCELLED' })
+      rig.network.on(apis.fetch, () => void waiting.abort())
+      await assert.rejects(read(rig, { signal: waiting.signal }), { code: 'CANCELLED' })
+    }),
+  )
+
+  it(
     'throws NOT_FOUND for a missing topic or partition, and creates none',
     rigged(one, async rig => {
       await assert.rejects(read(rig, { partition: 1 }), { code: 'NOT_FOUND', message: /no partition 1; it has 1/ })
@@ -201,9 +218,9 @@ describe('read for ever', () => {
       await rig.sleep(1000)
       waiting.abort()
       assert.deepEqual([await ended, values], [undefined, [0, 1, 2]])
-      const records = rig.connect().topic('t').read({ signal: busy.signal })
+      const records = rig.connect().topic('t').read({ until: 'never', signal: busy.signal })
       assert.equal((await collect(records, () => busy.abort())).length, 1)
-      assert.deepEqual(await read(rig, { signal: busy.signal }), [])
+      assert.deepEqual(await read(rig, { until: 'never', signal: busy.signal }), [])
     }),
   )
 
@@ -281,20 +298,74 @@ describe('transactions', () => {
   // platformatic/kafka#391
   for (const maxBytes of [1, 200, 1 << 20]) {
     it(
-      `a read from any offset, in fetches of ${maxBytes} bytes, has the committed records before the first open transaction`,
+      `a read from any offset, in fetches of ${maxBytes} bytes, has the committed records, also behind an open transaction`,
       rigged(one, async rig => {
         await write(rig)
         rig.network.on(apis.fetch, ({ forward, body }) => forward({ ...body, maxBytes }))
+        const reads = range(0, log.length + 1).map(from => read(rig, { from }))
+        await rig.sleep(2000)
+        await append(rig, [log.length])
+        const abort = { producerId: 97, producerEpoch: 0, coordinatorEpoch: 1, isCommit: false }
+        await rig.cluster.partition('t', 0).appendMarker(abort)
         for (const from of range(0, log.length + 1)) {
           assert.deepEqual(
-            await read(rig, { from }),
-            visible.filter(offset => offset >= from),
+            await reads[from],
+            [...visible, 18, 19].filter(offset => offset >= from),
             `from ${from}`,
           )
         }
       }),
     )
   }
+
+  it(
+    'a read to the end throws if a transaction stays open for timeoutMs, also from a date behind it',
+    rigged(one, async rig => {
+      await write(rig)
+      await rig.sleep(10)
+      const date = new Date(rig.clock.nowMs())
+      await append(rig, [log.length])
+      for (const from of [0, date]) {
+        const records = rig.connect({ timeoutMs: 5000 }).topic('t').read({ from })
+        await assert.rejects(collect(records), { code: 'TIMED_OUT', offset: 17, message: /transaction is still open/ })
+      }
+    }),
+  )
+
+  it(
+    "a read to the end waits for no transaction of its caller, and throws if that hides others' records",
+    rigged(one, async rig => {
+      await append(rig, [0])
+      const kafka = rig.connect({ transactionalId: 'x' })
+      const topic = kafka.topic('t')
+      const values = () => collect(topic.read(), ({ value }) => value)
+      await kafka.transaction(async tx => {
+        await tx.produce(topic, [{ value: 1 }, { value: 2 }])
+        const beganMs = rig.nowMs
+        assert.deepEqual([await values(), await read(rig)], [[0], [0]])
+        void rig.network.once(apis.produce, ({ forward }) => forward().finally(() => rig.sleep(100)))
+        void tx.produce(topic, { value: 3 })
+        await rig.sleep(10)
+        assert.deepEqual(await values(), [0])
+        await append(rig, [4])
+        await assert.rejects(values(), { code: 'USAGE', offset: 1, message: /own transaction/ })
+        assert.ok(rig.nowMs - beganMs < 300)
+      })
+      assert.deepEqual(await values(), range(0, 5))
+    }),
+  )
+
+  it(
+    'a read to the end waits for a transaction of its client that it is not part of',
+    rigged(one, async rig => {
+      const kafka = rig.connect({ transactionalId: 'x' })
+      const topic = kafka.topic('t')
+      void kafka.transaction(tx => tx.produce(topic, { value: 0 }).then(() => rig.sleep(5000)))
+      await rig.sleep(1000)
+      await append(rig, [1])
+      assert.deepEqual(await collect(topic.read(), ({ value }) => value), [0, 1])
+    }),
+  )
 
   it(
     "isolation: 'uncommitted' has all records, and no marker",

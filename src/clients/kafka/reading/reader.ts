@@ -1,13 +1,13 @@
 /** `read()`: a topic as an async iterator, without a group. */
-import type { TidelogError } from '../../../base/errors.ts'
+import { TidelogError } from '../../../base/errors.ts'
 import { onAbort } from '../../../base/on-abort.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import { checkOptions, oneOf, wholeNumber } from '../../shared/arguments.ts'
 import { KafkaError } from '../api/errors.ts'
-import type { Position, ReadOptions } from '../api/types.ts'
+import type { Position, ReadOptions, TopicPartition } from '../api/types.ts'
 import type { Cluster } from '../connections/cluster.ts'
 import { checkedPosition, checkSignal } from '../core/arguments.ts'
-import { closedError, isPassing, type Reporter, timedOut } from '../core/failures.ts'
+import { closedError, isPassing, placeText, type Reporter, timedOut } from '../core/failures.ts'
 import type { AnyRecord, TopicFormat } from '../core/topic-format.ts'
 import { Alarm, sliceMs } from '../core/waits.ts'
 import { Cursor } from './cursor.ts'
@@ -18,10 +18,19 @@ export interface ReaderDeps {
   readonly reporter: Reporter
   /** Aborts when the client is closed. */
   readonly closed: AbortSignal
+  /** The transaction in whose callback the caller runs. */
+  callersTransaction?(): OwnTransaction | null
+}
+
+interface OwnTransaction {
+  readonly hasOpenCalls: boolean
+  storedIn(partition: TopicPartition): readonly { readonly start: number; readonly end: number }[]
 }
 
 /** A new topic takes a moment to reach all brokers. */
 const missingMsMax = 3000
+/** How often a read that waits inside a transaction checks whether that one is the cause. */
+const ownCheckMs = 20
 
 /** Checks the options at once. The reading begins with the iteration. */
 export function readTopic(
@@ -77,6 +86,8 @@ class Reader {
   readonly #fetcher: Fetcher
   readonly #alarm: Alarm
   readonly #unsubscribes: (() => void)[]
+  /** The transaction in whose callback a read to the end of committed records has begun. */
+  readonly #own: OwnTransaction | null
   /** The cursors that have more to deliver. Null until the partitions are known. */
   #open: Set<Cursor> | null = null
   #count = 0
@@ -91,6 +102,7 @@ class Reader {
     this.#deps = deps
     this.#topic = topic
     this.#plan = plan
+    this.#own = plan.until === 'end' && plan.isolation === 'committed' ? (deps.callersTransaction?.() ?? null) : null
     this.#alarm = new Alarm(cluster.host.clock, () => this.#wake?.())
     this.#fetcher = new Fetcher(cluster, reporter, plan.isolation, {
       onMetadata: (_, { leaders }) => this.#onPartitions(leaders.length),
@@ -110,9 +122,17 @@ class Reader {
     else this.#fetcher.watch(topic)
   }
 
-  /** Whether the program's signal has ended the reading. Throws if the client is closed. */
+  /** Whether the program's signal has ended an endless reading. Throws if it is cut short in any other way. */
   isOver(): boolean {
-    if (this.#plan.signal?.aborted) return true
+    const { signal, until } = this.#plan
+    if (signal?.aborted) {
+      if (until === 'never') return true
+      throw new TidelogError(
+        'CANCELLED',
+        `The signal aborted the read of ${this.#topic} before its end.`,
+        signal.reason,
+      )
+    }
     if (this.#deps.closed.aborted) throw closedError()
     return false
   }
@@ -133,11 +153,11 @@ class Reader {
       }
       if (this.#open?.size === 0) return null
       if (this.#failure !== null) throw this.#failure
+      if (this.#own !== null) this.#stopAtOwn(this.#own)
+      if (this.#changed.size > 0) continue
       // An endless read has no deadline once it has begun.
       if (this.#plan.until === 'end' || this.#open === null) {
-        const message = `Reading ${this.#topic} made no progress for ${settings.timeoutMs} ms.`
-        if (host.clock.monotonicMs() >= deadlineMs)
-          throw timedOut(message, this.#deps.cluster.throttling ?? this.#lastError, { topic: this.#topic })
+        if (host.clock.monotonicMs() >= deadlineMs) throw this.#expiry()
         this.#alarm.setBy(deadlineMs)
       }
       const release = host.keepAlive()
@@ -152,6 +172,39 @@ class Reader {
     this.#alarm.clear()
     this.#fetcher.close()
     this.#wake?.()
+  }
+
+  /** The caller's transaction ends only after the read. So the read ends before it, unless that would omit records. */
+  #stopAtOwn(own: OwnTransaction): void {
+    for (const cursor of this.#open ?? []) {
+      const stored = cursor.awaitsTransaction ? own.storedIn(cursor) : []
+      if (!stored.some(({ start }) => start === cursor.endOffset)) continue
+      const { topic, partition } = cursor
+      const offset = cursor.endOffset as number
+      const stopAt = cursor.stopAt as number
+      const count = stored.reduce((sum, { start, end }) => sum + Math.max(Math.min(end, stopAt) - start, 0), 0)
+      if (offset + count === stopAt) {
+        cursor.stopAt = offset
+        this.#changed.add(cursor)
+        this.#fetcher.wake()
+      } else if (!own.hasOpenCalls || stored.some(({ end }) => end >= stopAt)) {
+        const place = { topic, partition, offset }
+        const problem = `The caller's own transaction is open at ${placeText(place)}, and hides later records of others.`
+        throw new KafkaError('USAGE', `${problem} Read before the transaction produces to ${topic}.`, place)
+      }
+    }
+    this.#alarm.setBy(this.#deps.cluster.host.clock.monotonicMs() + ownCheckMs)
+  }
+
+  #expiry(): KafkaError {
+    const { settings, throttling } = this.#deps.cluster
+    const topic = this.#topic
+    const message = `Reading ${topic} made no progress for ${settings.timeoutMs} ms.`
+    const held = this.#open?.values().find(cursor => cursor.awaitsTransaction && cursor.failures.last === null)
+    if (held === undefined || this.#plan.isolation !== 'committed')
+      return timedOut(message, throttling ?? this.#lastError, { topic })
+    const place = { topic, partition: held.partition, offset: held.endOffset as number }
+    return new KafkaError('TIMED_OUT', `${message} A transaction is still open at ${placeText(place)}.`, place)
   }
 
   #fail(error: TidelogError): void {

@@ -65,6 +65,17 @@ export async function collect<T, R = T>(
 export const read = (rig: Rig, options?: ReadOptions): Promise<unknown[]> =>
   collect(rig.connect().topic('t').read(options), ({ value }) => value)
 
+/** The committed values of a topic up to its first open transaction, once the markers of the others are written. */
+export async function visibleIn(rig: Rig, name: string): Promise<unknown[]> {
+  await rig.sleep(500)
+  const values: unknown[] = []
+  const records = rig.connect({ timeoutMs: 1000 }).topic(name).read()
+  await collect(records, ({ value }) => values.push(value)).catch(error =>
+    assert.match(error.message, /transaction is still open/),
+  )
+  return values
+}
+
 export function errorLog() {
   const errors: KafkaError[] = []
   const places: (RecordPlace | undefined)[] = []

@@ -9,6 +9,7 @@ import { type Reporter, retrying } from '../core/failures.ts'
 import { coalesced } from '../core/waits.ts'
 import { type Commit, type Committer, commitOffsets, type TransactionalProducer } from '../groups/offsets.ts'
 import type { Producer } from '../producing/producer.ts'
+import type { OffsetRange } from '../producing/producer-ids.ts'
 
 export interface Epoch {
   readonly identity: TransactionalProducer
@@ -51,6 +52,7 @@ export class OpenTransaction {
   readonly #failed = new AbortController()
   /** Each partition by its name, and whether the coordinator has confirmed it. */
   readonly #partitions = new Map<string, boolean>()
+  readonly #stored = new Map<string, OffsetRange[]>()
   readonly #addSoon: () => void
   #wanted: TopicPartition[] = []
   #calls = 0
@@ -67,6 +69,22 @@ export class OpenTransaction {
   /** Aborts, with the first failure as its reason, when the transaction can no longer commit. */
   get signal(): AbortSignal {
     return this.#failed.signal
+  }
+
+  get hasOpenCalls(): boolean {
+    return this.#calls > 0
+  }
+
+  noteStored({ topic, partition }: TopicPartition, offsets: OffsetRange): void {
+    const name = `${topic}/${partition}`
+    const all = this.#stored.get(name) ?? []
+    all.push(offsets)
+    this.#stored.set(name, all)
+  }
+
+  /** The offsets of its batches in a partition, for as long as its end waits for its callback. */
+  storedIn({ topic, partition }: TopicPartition): readonly OffsetRange[] {
+    return (!this.#isSealed && !this.signal.aborted && this.#stored.get(`${topic}/${partition}`)) || []
   }
 
   fail(error: unknown): void {

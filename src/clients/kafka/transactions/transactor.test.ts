@@ -6,7 +6,7 @@ import { type Api, apis } from '../../../wire/api-keys.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
 import { ProduceError } from '../api/errors.ts'
 import type { Appended, ConnectOptions, Transaction } from '../api/types.ts'
-import { collect, cutOff, errorLog, never, range, sorted } from '../testing/consumers.ts'
+import { cutOff, errorLog, never, range, sorted, visibleIn } from '../testing/consumers.ts'
 import type { Exchange } from '../testing/network.ts'
 import { type Rig, rigged } from '../testing/rig.ts'
 
@@ -24,10 +24,7 @@ function producer(rig: Rig, options: ConnectOptions = {}) {
 }
 
 /** What a reader of committed records sees, once the markers are written. */
-async function visible(rig: Rig, name = 't'): Promise<unknown[]> {
-  await rig.sleep(500)
-  return collect(rig.connect().topic(name).read({ until: 'end' }), ({ value }) => value)
-}
+const visible = (rig: Rig, name = 't') => visibleIn(rig, name)
 
 /** Keeps the next request from its broker, and closes its connection. The test delivers it later. */
 function holdBack<A extends Api>(rig: Rig, api: A): Promise<Exchange<A>> {

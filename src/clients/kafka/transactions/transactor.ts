@@ -150,6 +150,7 @@ export class Transactor {
       identity,
       includes: place => this.#open?.includes(place) ?? false,
       onUncertain: () => (epoch.isSpent = true),
+      onStored: (place, offsets) => this.#open?.noteStored(place, offsets),
     })
     const epoch: Epoch = { identity, producer, takenMs: cluster.host.clock.monotonicMs(), requests: 0, isSpent: false }
     this.#epoch = epoch
