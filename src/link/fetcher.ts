@@ -6,11 +6,12 @@ import { noTopicId } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import { type Clock, sleep } from '../io/clock.ts'
 import { copyBatchesApi } from '../services/links/messages.ts'
-import { apis } from '../wire/api-keys.ts'
+import type { apis } from '../wire/api-keys.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../wire/messages/list-offsets.ts'
 import type { Body } from '../wire/messages/schema.ts'
 import { inFormat2, type MessageCodecs } from '../wire/old-messages.ts'
+import { fetchFrom } from './leader-fetch.ts'
 import type { Chunk, Cursor, PartitionCopy } from './partition-copy.ts'
 import { errorText, messageOf, type RemoteCluster } from './remote-cluster.ts'
 import { byTopic, sourceOffsets } from './source-offsets.ts'
@@ -109,7 +110,8 @@ export class Fetcher {
     }))
     const hasIds = grouped.every(([{ sourceId }]) => sourceId !== noTopicId)
     const request = { maxWaitMs: fetchWaitMs, minBytes: 1, maxBytes, topics }
-    const response = await source.ask(this.#sourceLeader, apis.fetch, request, hasIds ? 13 : 12).catch(messageOf)
+    const response = await fetchFrom(source, this.#sourceLeader, request, hasIds).catch(messageOf)
+    if (response === null) return []
     const results = new Map<string, FetchResult>(
       (typeof response === 'string' ? [] : response.responses).flatMap(({ topic, topicId, partitions }) =>
         partitions.map(one => [`${topic || topicId}-${one.partitionIndex}`, one] as const),

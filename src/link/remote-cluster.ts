@@ -80,6 +80,11 @@ export class RemoteCluster {
   async metadata(names: readonly string[] | null): Promise<ClusterMetadata> {
     const topics = names?.map(name => ({ name })) ?? null
     const metadata = await this.ask(null, apis.metadata, { topics, allowAutoTopicCreation: false }, 12)
+    // Such a broker knows no topic either, which would look as if all were deleted.
+    if (metadata.brokers.length === 0) {
+      this.rotate()
+      throw new LinkError(`${this.name} lists no brokers, as happens while it starts`)
+    }
     this.#brokers = new Map(metadata.brokers.map(({ nodeId, host, port }) => [nodeId, { host, port }]))
     const offsets = metadata.topics.find(({ name }) => name === '__consumer_offsets')?.partitions ?? []
     if (names === null) this.lacksCoordinator = offsets.some(({ leaderId }) => !this.#brokers.has(leaderId))

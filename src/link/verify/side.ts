@@ -1,8 +1,8 @@
 /** One of the two clusters of a verification. It only reads. */
 import { noTopicId, type TopicId } from '../../base/ids.ts'
-import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../../wire/messages/list-offsets.ts'
+import { fetchFrom } from '../leader-fetch.ts'
 import { leaderOf, nameOf, offsetsOf, type Place, type TopicsByName, topicsIn } from '../partition-offsets.ts'
 import { errorText, LinkError, type RemoteCluster } from '../remote-cluster.ts'
 
@@ -67,7 +67,8 @@ export class Side {
       { topic, topicId, partitions: [{ partition, currentLeaderEpoch, fetchOffset, partitionMaxBytes: maxBytes }] },
     ]
     const request = { maxWaitMs: fetchWaitMs, minBytes: 1, maxBytes, isolationLevel: Number(isCommitted), topics }
-    const response = await this.cluster.ask(leaderId, apis.fetch, request, topicId === noTopicId ? 12 : 13)
+    const response = await fetchFrom(this.cluster, leaderId, request, topicId !== noTopicId)
+    if (response === null) throw new LinkError(`a quota of ${this.cluster.name} holds back its records`)
     const result = response.responses[0]?.partitions[0]
     if (result?.errorCode === 0) return result
     if (result?.errorCode === kafkaErrors.OFFSET_OUT_OF_RANGE) return null
