@@ -7,6 +7,7 @@ import { isReleased, isUploaded, type Segment } from '../../chain/segment.ts'
 import { brokerConfigs, topicSettings } from '../../config/configs.ts'
 import { type ClockTrust, sleep } from '../../io/clock.ts'
 import type { MemoryDisk } from '../../io/testing/disk.ts'
+import { newestMetadata } from '../../objects/cluster-kinds.ts'
 import { parsePartitionKey } from '../../objects/keys.ts'
 import type { Topic } from '../api/storage.ts'
 import { LocalRetention } from './local-retention.ts'
@@ -125,11 +126,9 @@ describe('local retention', () => {
     assert.deepEqual(node.problems, [
       'offsets 3 to 5 of t-0 were corrupt in the object store; they were repaired from a replica',
     ])
-    const newest = [...store.objects.keys()]
-      .filter(key => key.includes('/m/'))
-      .sort()
-      .at(-1) as string
-    assert.ok(store.objects.get(newest)?.includes(node.chain()[1]?.archive[0]?.object ?? 'none'), 'a restore finds it')
+    const stored = await newestMetadata(store, node.engine.identity.clusterId)
+    const chain = stored?.partition({ topicId: node.partition.topicId, index: 0 })?.chain
+    assert.deepEqual(chain?.[1]?.archive, node.chain()[1]?.archive, 'a restore finds it')
     assert.ok((await node.readAll()).equals(before))
   })
 
