@@ -8,6 +8,7 @@
  *   npm run sim -- --nodes --operators --seeds 100           only those with all features and operator actions
  *   npm run sim -- --client --seeds 100                      whole nodes with the client tidelog/kafka
  *   … --client --exactly-once, … --client --new-groups       its transactions; its groups with KIP-848
+ *   … --client --heavy                                       hundreds of partitions, and handlers that block
  *   npm run sim -- --year --seeds 3                          months of churn, in which nothing may keep growing
  *   … --within 4 --reach recoveries=300                      stop after 4 minutes; fail if the counter is lower
  *   npm run sim -- [--cluster|--nodes] --hunt 30             run fresh seeds for 30 minutes
@@ -47,6 +48,7 @@ const { values } = parseArgs({
     client: { type: 'boolean', default: false },
     'exactly-once': { type: 'boolean', default: false },
     'new-groups': { type: 'boolean', default: false },
+    heavy: { type: 'boolean', default: false },
     year: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
     seeds: { type: 'string' },
@@ -82,7 +84,7 @@ function main(): number | Promise<number> {
 
 function printHelp(): number {
   console.log(
-    'npm run sim -- --seed N [--scenario NAME] [--trace] | [--cluster|--nodes [--operators]|--client [--exactly-once|--new-groups]|--year] --seeds COUNT [--from N] [--within MINUTES] [--reach NAME=COUNT]… | [--cluster|--nodes|--client] --hunt MINUTES | --sweep STEP | [--cluster|--nodes|--client|--year] --mutants',
+    'npm run sim -- --seed N [--scenario NAME] [--trace] | [--cluster|--nodes [--operators]|--client [--exactly-once|--new-groups|--heavy]|--year] --seeds COUNT [--from N] [--within MINUTES] [--reach NAME=COUNT]… | [--cluster|--nodes|--client] --hunt MINUTES | --sweep STEP | [--cluster|--nodes|--client|--year] --mutants',
   )
   for (const [world, { scenarios }] of Object.entries(worlds)) {
     if (scenarios.length === 0) continue
@@ -108,6 +110,7 @@ function jobOf(seed: number): Job {
   if (values.year) return worlds.year.job(seed)
   if (values['exactly-once']) return worlds['exactly-once'].job(seed)
   if (values['new-groups']) return worlds['new-groups'].job(seed)
+  if (values.heavy) return worlds.heavy.job(seed)
   if (values.client) return worlds.client.job(seed)
   if (values.operators) return worlds.operators.job(seed)
   return worlds[values.nodes ? 'nodes' : values.cluster ? 'cluster' : 'node'].job(seed)

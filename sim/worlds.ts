@@ -6,13 +6,14 @@
  * - `nodes`: several whole nodes, from Kafka requests down to their journals.
  * - `client`: whole nodes with the client `tidelog/kafka`.
  * - `exactly-once`, `new-groups`: the same with its transactions, and with KIP-848.
+ * - `heavy`: the same with hundreds of partitions, and with handlers that block.
  * - `year`: whole nodes through a year of churn.
  */
 import type { ClusterScenario } from './cores/run.ts'
 import { runCluster } from './cores/run.ts'
 import { clusterScenarios } from './cores/scenarios/index.ts'
 import { type NodesScenario, runNodes } from './full/run.ts'
-import { clientScenarios, exactlyOnceScenarios, newGroupScenarios } from './full/scenarios/client.ts'
+import { clientScenarios, exactlyOnceScenarios, heavyScenarios, newGroupScenarios } from './full/scenarios/client.ts'
 import { nodesScenarios } from './full/scenarios/index.ts'
 import { operatorScenarios } from './full/scenarios/operators.ts'
 import { openEngine } from './single/node.ts'
@@ -26,11 +27,21 @@ export const wholeNodeScenarios = [
   ...clientScenarios,
   ...exactlyOnceScenarios,
   ...newGroupScenarios,
+  ...heavyScenarios,
   ...yearScenarios,
   ...seasonScenarios,
 ]
 
-export type WorldName = 'node' | 'cluster' | 'nodes' | 'operators' | 'client' | 'exactly-once' | 'new-groups' | 'year'
+export type WorldName =
+  | 'node'
+  | 'cluster'
+  | 'nodes'
+  | 'operators'
+  | 'client'
+  | 'exactly-once'
+  | 'new-groups'
+  | 'heavy'
+  | 'year'
 
 export interface Job {
   readonly seed: number
@@ -58,6 +69,7 @@ export const worlds: Readonly<Record<WorldName, WorldOfScenarios>> = {
   client: inTurn(clientScenarios),
   'exactly-once': inTurn(exactlyOnceScenarios),
   'new-groups': inTurn(newGroupScenarios),
+  heavy: inTurn(heavyScenarios),
   year: {
     scenarios: [...yearScenarios, ...seasonScenarios],
     job: seed => nodesJob(seed, yearScenarios[seed % yearScenarios.length] as NodesScenario),

@@ -25,6 +25,10 @@ export interface ScenarioOptions {
   readonly hasGroups?: boolean
   /** The protocols from which each consumer of `tidelog/kafka` draws. If omitted, all are classic. */
   readonly groupProtocols?: readonly ('classic' | 'consumer')[]
+  /** The consumers and the reader of `tidelog/kafka` also get a backlog of hundreds of partitions. */
+  readonly hasWideTopic?: boolean
+  /** Some handlers of `tidelog/kafka` block their process for up to this share of the session. */
+  readonly blockedShareMax?: number
   /** The nodes run with `--stateless`, which implies an object store. */
   readonly isStateless?: boolean
   /** Spreads the nodes over three zones, and configures each node's listener with its zone. */

@@ -52,12 +52,12 @@ export class Group {
 
   constructor(network: ClientNetwork, name: string, topics: readonly string[], sent: readonly Sent[]) {
     const { cluster, prng } = network
-    const { isCalm = false } = cluster.plan.wishes
+    const { isCalm = false, hasWideTopic = false } = cluster.plan.wishes
     this.#network = network
     this.name = name
     this.#topics = topics
     this.#namesById = new Map(topics.map(topic => [cluster.metadata?.topicNamed(topic)?.id, topic]))
-    this.#from = prng.chance(0.3) ? 'latest' : 'earliest'
+    this.#from = prng.chance(0.3) && !hasWideTopic ? 'latest' : 'earliest'
     this.#isStatic = prng.chance(0.3)
     this.#timeoutMs = !isCalm && prng.chance(0.25) ? 500 : null
     const rules = {
@@ -81,7 +81,7 @@ export class Group {
 
   #start(slot: number): void {
     const { cluster, prng } = this.#network
-    const { isCalm = false } = cluster.plan.wishes
+    const { isCalm = false, blockedShareMax = 0 } = cluster.plan.wishes
     const concurrency = prng.pick([1, 3, 10])
     const batchSize = prng.chance(0.3) ? prng.pick([3, 50]) : null
     const slowMs = isCalm ? 300 : prng.pick([300, 300, 1.5 * sessionTimeoutMs])
@@ -89,6 +89,10 @@ export class Group {
       topics: this.#topics,
       batchSize,
       drawMs: () => (this.hasSlowHandlers && prng.chance(0.01) ? slowMs : prng.pick([0, 2, 20])) * prng.float(),
+      drawBlockMs: () =>
+        blockedShareMax > 0 && this.hasSlowHandlers && prng.chance(0.05)
+          ? blockedShareMax * sessionTimeoutMs * Math.sqrt(prng.float())
+          : 0,
       options: {
         group: this.name,
         from: this.#from,

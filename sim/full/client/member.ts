@@ -23,6 +23,8 @@ export interface MemberPlan {
   readonly options: ConsumeOptions & { readonly concurrency: number; readonly graceMs: number }
   /** Draws how long a handler takes. */
   readonly drawMs: () => number
+  /** Draws how long a handler blocks the event loop before that. */
+  readonly drawBlockMs: () => number
   /** Null to consume record by record. */
   readonly batchSize: number | null
 }
@@ -111,12 +113,15 @@ export class Member {
       if (this.#assigned.has(name)) this.process.broken('wrong hooks', `${name} is assigned twice`)
       this.#assigned.set(name, new Map())
     }
+    if (this.#holding.some(({ record }) => names.includes(record.partition)))
+      this.#cluster.count('client: partitions assigned again while their handler runs')
   }
 
   #revoke(partitions: readonly TopicPartition[], isLost: boolean): void {
     const names = partitions.map(partitionName)
     this.process.note(`${isLost ? 'loses' : 'gives up'} ${names}`)
     if (isLost) this.#cluster.count('client: assignments lost')
+    if (isLost && this.#cluster.plan.wishes.isCalm) this.process.broken('partitions lost', `${names}, without a fault`)
     for (const name of names)
       if (!this.#assigned.delete(name)) this.process.broken('wrong hooks', `${name} is revoked, and was not assigned`)
     if (this.#assigned.size > 0) this.#cluster.count('client: revocations that keep other partitions')
@@ -148,6 +153,11 @@ export class Member {
     this.#oracle.started(records, scheduler.nowMs)
     const running = { record, signal, startedMs: scheduler.nowMs }
     this.#running.add(running)
+    const blockMs = this.#plan.drawBlockMs()
+    if (blockMs > 0) {
+      this.#cluster.count('client: handlers blocked')
+      await process.freeze(blockMs)
+    }
     // The compacted topic gets records faster than slow handlers could take them.
     const waitMs = record.partition.startsWith(tableTopic) ? 0 : this.#plan.drawMs()
     if (waitMs > 0) await process.sleep(waitMs)

@@ -3,6 +3,9 @@
  * frozen. It checks that the client throws no uncaught error, that its calls end in time, and that it leaves nothing
  * behind.
  */
+import { setImmediate } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { crc32 } from 'node:zlib'
 import { TidelogError } from '../../../src/base/errors.ts'
 import type { Prng } from '../../../src/base/prng.ts'
@@ -22,6 +25,9 @@ export const handlerFailure = new Error('the handler fails')
 
 /** A simulated timer may be 50 ms late, and a call may wait for a few in a row. */
 const slackMs = 300
+/** The client's budget for batches that are open or decoded, with room for a batch beyond each. */
+const decompressedBytesMax = 56 << 20
+const largeBytesMin = 64 << 10
 
 export class ClientProcess {
   readonly name: string
@@ -33,6 +39,8 @@ export class ClientProcess {
   /** The client's pending timers, with their delays. */
   readonly #timers = new Map<Timer, number>()
   #keepAlives = 0
+  /** The large batches that the client has decompressed. */
+  #decompressed: WeakRef<ArrayBufferLike>[] = []
   /** The tasks that came due while the process was frozen. Null while it runs. */
   #deferred: (() => void)[] | null = null
 
@@ -93,6 +101,19 @@ export class ClientProcess {
   /** Call this while the program waits for the client. Without a keepAlive, Node.js would exit. */
   mustBeKeptAlive(what: string): void {
     if (this.#keepAlives === 0) this.broken('early exit', `nothing keeps the process alive during ${what}`)
+  }
+
+  /** Asks the garbage collector how much the clients hold of what they have decompressed. No simulated time passes. */
+  static async checkMemory(processes: readonly ClientProcess[]): Promise<void> {
+    // What was made in this turn of the event loop stays until it is over.
+    await setImmediate()
+    setFlagsFromString('--expose-gc')
+    runInNewContext('gc')()
+    for (const process of processes) {
+      process.#decompressed = process.#decompressed.filter(one => one.deref() !== undefined)
+      const bytes = process.#decompressed.reduce((sum, one) => sum + (one.deref()?.byteLength ?? 0), 0)
+      if (bytes > decompressedBytesMax) process.broken('memory', `it holds ${bytes >> 20} MiB of decompressed batches`)
+    }
   }
 
   async close(timeoutMs: number): Promise<void> {
@@ -168,7 +189,17 @@ export class ClientProcess {
         },
       },
       random,
-      codecs: { ...codecs, crc32 },
+      codecs: {
+        ...codecs,
+        crc32,
+        decompress: (...batch) => {
+          const plain = codecs.decompress(...batch)
+          if (plain.length < largeBytesMin) return plain
+          this.#decompressed.push(new WeakRef(plain.buffer))
+          this.#cluster.count('client: large batches decompressed')
+          return plain
+        },
+      },
       hashes: { hash: unused, hmac: unused, derive: unused },
       soon: task => void this.after(0.05 * random.float(), task),
       dial: (address, listener) =>

@@ -15,6 +15,7 @@ import { checkProduced, type Sent } from './produce-oracle.ts'
 import { type Kind, Producer, refusingConfigs } from './producer.ts'
 import { closeMs, healedLimitMs, Programs } from './programs.ts'
 import { Reader } from './reader.ts'
+import { wideTopic, writeWideTopic } from './wide-topic.ts'
 
 export const transactionTimeoutMs = 4000
 
@@ -44,7 +45,7 @@ export class Workload extends Programs {
   async begin(): Promise<void> {
     const { run, network } = this
     const { prng } = run
-    const { hasTransactions = false, hasTable = false } = run.plan.wishes
+    const { hasTransactions = false, hasTable = false, hasWideTopic = false } = run.plan.wishes
     await run.createTopic(topicName, run.partitions, {
       ...refusingConfigs,
       'min.insync.replicas': String(prng.pick([1, 2])),
@@ -59,10 +60,11 @@ export class Workload extends Programs {
       this.#topics.push(tableTopic)
       await this.#table.begin()
     }
+    if (hasWideTopic) await this.#beginWideTopic()
     if (run.isBroken) return
     for (let slot = prng.between(1, 3); slot > 0; slot--) this.#startProducer(slot - 1)
     await run.pass(1000 * prng.float())
-    for (let i = prng.between(1, 3); i > 0; i--)
+    for (let i = hasWideTopic ? 1 : prng.between(1, 3); i > 0; i--)
       this.groups.push(new Group(network, `group-${i}`, this.#topics, this.#sent))
     this.#reader = new Reader(network, this.#topics, this.#sent)
   }
@@ -112,6 +114,13 @@ export class Workload extends Programs {
     // A record that waits for a retry makes the ones behind it run again after a stop.
     const kinds: Kind[] = this.run.plan.wishes.isCalm ? refused : [...refused, 'flaky', 'flaky', 'poison', 'invalid']
     this.producers[slot] = new Producer(this.network, `producer-${++this.#producersStarted}`, this.#sent, kinds)
+  }
+
+  async #beginWideTopic(): Promise<void> {
+    const partitions = this.run.prng.between(300, 400)
+    this.#topics.push(wideTopic)
+    await this.run.createTopic(wideTopic, partitions, {})
+    await this.mustEnd('the backlog is written', writeWideTopic(this.network, partitions))
   }
 
   async #beginTransactions(): Promise<void> {

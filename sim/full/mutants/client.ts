@@ -95,6 +95,18 @@ const mutants: readonly Omit<NodesMutant, 'seedsMax'>[] = [
     edits: [edit('consuming/consumer.ts', 'assignment.commitLast(signal)', 'Promise.resolve()')],
   },
   {
+    name: 'a member does not notice that its event loop was blocked',
+    scenario: 'client-blocking-calm',
+    kinds: ['partitions lost'],
+    edits: [edit('groups/session.ts', 'nowMs - this.#checkMs > stallMs', 'false')],
+  },
+  {
+    name: 'a consumer opens a batch of each partition at once',
+    scenario: 'client-wide',
+    kinds: ['memory'],
+    edits: [edit('reading/budget.ts', 'this.openBytes < bytesMax.open', 'true')],
+  },
+  {
     name: "a group's leader does not notice an added partition",
     scenario: 'client-minutes',
     kinds: ['stuck group'],

@@ -13,6 +13,7 @@ import { ExactlyOnceWorkload } from '../client/exactly-once/workload.ts'
 import { type ClientFault, delayRequests, networkFaults, programFaults, stopGracefully } from '../client/faults.ts'
 import { consumerProtocolConfigs } from '../client/group.ts'
 import { partitionName } from '../client/logs.ts'
+import { ClientProcess } from '../client/process.ts'
 import { type Programs, withPrograms } from '../client/programs.ts'
 import { transactionTimeoutMs, Workload } from '../client/workload.ts'
 import { startLimitMs } from '../cluster.ts'
@@ -118,6 +119,36 @@ export const newGroupScenarios: readonly NodesScenario[] = clientScenarios
     },
   ])
 
+/** These take longer than the others, or need more memory. */
+export const heavyScenarios: readonly NodesScenario[] = [
+  {
+    ...common,
+    ...ofBothProtocols,
+    name: 'client-wide',
+    title: 'a backlog of hundreds of partitions with large batches is consumed in bounded memory, while members fail',
+    fiveShare: 0,
+    hasWideTopic: true,
+    run: run => withClients(run, backlog),
+  },
+  {
+    ...common,
+    ...ofBothProtocols,
+    name: 'client-blocking-calm',
+    title: 'handlers block for most of a session: no member loses its partitions, and no record is handled twice',
+    isCalm: true,
+    blockedShareMax: 0.7,
+    run: run => withClients(run, workload => troubles(workload, [rest], [stopGracefully], 12)),
+  },
+  {
+    ...common,
+    ...ofBothProtocols,
+    name: 'client-blocking',
+    title: 'handlers block for more than a session and ignore their signal, while connections and members fail',
+    blockedShareMax: 1.3,
+    run: run => withClients(run, workload => troubles(workload, [rest, moveLeaders], allClientFaults, 10)),
+  },
+]
+
 const exactlyOnce = (ofNodes: readonly NodeFault[], ofClients: readonly ClientFault<ExactlyOnceWorkload>[]) => ({
   ...common,
   ...ofBothProtocols,
@@ -194,6 +225,14 @@ async function replaceNode(run: NodesRun): Promise<void> {
 
 function replaceDisk(run: NodesRun): Promise<void> {
   return replaceDisks(run, [run.prng.pick(run.nodeIds)])
+}
+
+async function backlog(workload: Workload): Promise<void> {
+  const { run } = workload
+  const measure = () => ClientProcess.checkMemory(workload.processes)
+  // A client holds the most just after its first fetches.
+  for (let left = 12; left > 0; left--) await run.pass(50).then(measure)
+  await troubles(workload, [measure], programFaults)
 }
 
 async function minutes(workload: Workload): Promise<void> {
