@@ -95,6 +95,12 @@ const mutants: readonly Omit<NodesMutant, 'seedsMax'>[] = [
     edits: [edit('consuming/consumer.ts', 'assignment.commitLast(signal)', 'Promise.resolve()')],
   },
   {
+    name: 'a handler that outlasts a rebalance gives up its key and its slot',
+    scenario: 'client-members',
+    kinds: ['handled out of order', 'too many handlers'],
+    edits: [edit('consuming/late-handlers.ts', 'if (this.#isClosed || ', 'if (true || ')],
+  },
+  {
     name: 'a member does not notice that its event loop was blocked',
     scenario: 'client-blocking-calm',
     kinds: ['partitions lost'],
