@@ -79,12 +79,8 @@ export const auditTrail = 16
 export const passwordOrder = 16
 /** The feature level for Iceberg tables, which earlier releases would neither write nor keep records for. */
 export const tables = 16
-/** The feature level for the validation of schema ids, which earlier releases would ignore. */
-export const schemaValidation = 16
 /** The feature level for cutting a lost node's partitions at their ends. Release 0.7.0 cuts them at their starts. */
 export const exactCuts = 17
-/** The feature level for the columns and configs of tables that release 0.7.0 would write wrongly or ignore. */
-export const tableColumns = 17
 /** The feature level for ACLs whose host is a subnet, which earlier releases would ignore. */
 export const subnetAcls = 17
 /**
@@ -98,8 +94,6 @@ export const jaasFiles = 17
 export const restoredChains = 18
 /** The feature level for a first user that is no super user, and for demoting a super user. */
 export const namedSuperUsers = 18
-/** The feature level for the time zones of tables, and for the columns that release 0.8.0 would name or type otherwise. */
-export const refinedColumns = 18
 /** The highest level of the previous release. A cluster below it raises itself to it, so no code checks for it. */
 export const floorLevel = 18
 /** The one level that this release adds. Whatever the previous release would misread needs it. */

@@ -38,7 +38,7 @@ import {
   resourceKey,
   resourceTypes,
 } from './config-resources.ts'
-import { refuseFeatures, usesFeatures } from './feature-configs.ts'
+import { hasTableConfigs, refuseTableConfigs } from './table-config.ts'
 import { dropFromStore, whyNotUntiered } from './untiering.ts'
 
 /** Maximum number of attempts when concurrent changes conflict. */
@@ -227,8 +227,8 @@ async function changeTopic<A extends RequestedChange>(
     const becomesStored = changed.get('tidelog.flush') === 'store' && topic.settings.flush !== 'store'
     const unfit = becomesStored ? await storage.whyNotStored() : null
     if (unfit !== null) return { refusal: { error: 'INVALID_CONFIG', message: notStoredText(unfit) } }
-    const unavailable = usesFeatures(settings)
-      ? await refuseFeatures(context, topic.name, topic.settings, settings, validateOnly)
+    const unavailable = hasTableConfigs(settings)
+      ? await refuseTableConfigs(context, topic.name, topic.settings, settings)
       : null
     if (unavailable !== null) return { refusal: unavailable }
     if (validateOnly || areEqual(topic.configs, changed)) return { refusal: null }

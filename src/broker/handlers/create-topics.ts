@@ -16,8 +16,8 @@ import type { CreateTopicsRequest, CreateTopicsResponse } from '../../wire/messa
 import { outsideTenantHint } from '../access/acl-authorizer.ts'
 import { accessRules, mayCreateTopic, permits } from '../access/api-permissions.ts'
 import { describeTopicConfigs } from '../admin/described-configs.ts'
-import { refuseFeatures, usesFeatures } from '../admin/feature-configs.ts'
 import { mayChange, tooManyChanges } from '../admin/mutation-quota.ts'
+import { hasTableConfigs, refuseTableConfigs } from '../admin/table-config.ts'
 import { auditTopicCreation } from '../request/audit.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
@@ -76,8 +76,8 @@ export async function createRequestedTopics(request: CreateTopicsRequest, contex
         return make(checked.value, context)
       }
       const settings = topicSettings(context.deps.configs, checked.value.configs)
-      if (!usesFeatures(settings)) return create()
-      return refuseFeatures(context, asked.name, null, settings, request.validateOnly).then(no =>
+      if (!hasTableConfigs(settings)) return create()
+      return refuseTableConfigs(context, asked.name, null, settings).then(no =>
         no === null ? create() : refused(asked.name, no),
       )
     },

@@ -1,5 +1,5 @@
 /** Tells whether the cluster can use a feature, and raises the feature level when a feature is first used. */
-import { floorLevel, kafka44, releaseLevel } from '../../base/feature-levels.ts'
+import { floorLevel, releaseLevel } from '../../base/feature-levels.ts'
 import type { MetadataStore } from './metadata-store.ts'
 import { outdatedNodes } from './propose-at-level.ts'
 
@@ -21,8 +21,6 @@ export interface Feature {
 /** A feature of this release. Keep the result in a constant, and pass that to `requireLevel`. */
 export const newFeature = (name: string): Feature => ({ level: releaseLevel, name })
 
-export const newConfigs: Feature = { level: kafka44, name: 'The configs that are new in Kafka 4.4' }
-
 export class Features {
   readonly #metadata: MetadataStore
   readonly #raising = new Map<Feature, Promise<LevelRefusal | null>>()
@@ -39,14 +37,6 @@ export class Features {
   /** Whether every registered node runs a release with the feature, even if the cluster has not raised its level. */
   isSupported(feature: Feature): boolean {
     return this.#metadata.current !== null && this.whyOutdated(feature) === null
-  }
-
-  /** Returns null if every registered node runs a release with the feature. It never raises the level. */
-  async requireSupport(feature: Feature): Promise<LevelRefusal | null> {
-    if (this.isSupported(feature)) return null
-    return this.#metadata.current !== null && (await this.#metadata.catchUp())
-      ? this.whyOutdated(feature)
-      : noController
   }
 
   /**

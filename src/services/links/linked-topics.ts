@@ -7,8 +7,8 @@ import { noTopicId } from '../../base/ids.ts'
 import { accessRules } from '../../broker/access/api-permissions.ts'
 import { differences } from '../../broker/admin/config-changes.ts'
 import { areEqual, type Configs } from '../../broker/admin/config-resources.ts'
-import { refuseFeatures, usesFeatures } from '../../broker/admin/feature-configs.ts'
 import { mayChange, tooManyChanges } from '../../broker/admin/mutation-quota.ts'
+import { hasTableConfigs, refuseTableConfigs } from '../../broker/admin/table-config.ts'
 import { CreateTopicsValidator, partitionsPerRequestMax } from '../../broker/handlers/create-topics.ts'
 import { audit, auditTopicCreation } from '../../broker/request/audit.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
@@ -108,7 +108,7 @@ async function create(
   const checked = validator.topic({ name, numPartitions: partitions, replicationFactor, assignments: [], configs })
   if (checked.error !== 'NONE') return failure(checked.error, checked.message)
   const settings = topicSettings(context.deps.configs, checked.value.configs)
-  const unavailable = usesFeatures(settings) ? await refuseFeatures(context, name, null, settings, false) : null
+  const unavailable = hasTableConfigs(settings) ? await refuseTableConfigs(context, name, null, settings) : null
   if (unavailable !== null) return failure(unavailable.error, unavailable.message)
   if (!mayChange(context, apis.createTopics, partitions)) return overQuota
   const source = { clusterId: sourceClusterId, topicId: sourceTopicId }
