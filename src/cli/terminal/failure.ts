@@ -4,6 +4,7 @@
  */
 import { exitCodes, systemCode, TidelogError } from '../../base/errors.ts'
 import { KafkaError } from '../../clients/kafka/api/errors.ts'
+import { fileErrorText, isFileError } from './file-errors.ts'
 
 export type ExitCode = (typeof exitCodes)[keyof typeof exitCodes]
 
@@ -58,6 +59,8 @@ export function failureOf(error: unknown, doing = ''): CliError {
   if (refusal !== undefined) return refusalOf(doing, refusal.brokerError, refusal.reason)
   if (error instanceof TidelogError && !all.some(isConnectionFailure))
     return new CliError(error.exitCode, `${before}${error.message}`)
+  const local = all.findLast(isFileError)
+  if (local !== undefined) return new CliError(exitCodes.runtime, `${before}${fileErrorText(local)}`)
   const network = all.find(each => isConnectionFailure(each) || systemCode(each) !== null)
   if (network !== undefined) {
     const why = all.map(systemCode).find(code => code !== null) ?? reasonOf(network)
