@@ -106,7 +106,7 @@ function dynamicSection(): string[] {
     `- Defaults of [topic configs](#topic-configs): ${effective.flatMap(row => (ofTopics.has(row.name) ? named(row) : [])).join(', ')}.`,
     `- Other [broker configs](#broker-configs): ${ofBroker.map(named).join(', ')}.`,
     `- Accepted as in Kafka, without an effect: ${rows.flatMap(row => (row.unused === undefined ? [] : code(row.name))).join(', ')}.\n`,
-    'The throttles exist only as dynamic configs:\n',
+    'These exist only as dynamic configs:\n',
     table(
       ['config', 'values', 'what it does'],
       others.filter(row => !ofBroker.includes(row)).map(row => [code(row.name), valuesOf(row), row.doc]),

@@ -104,3 +104,31 @@ function throttledReplicas(configs: Configs): ThrottledReplicas {
   parsedLists.set(configs, lists)
   return lists
 }
+
+// ── the pause of retention after a restore (decision 22)
+
+export const pausedUntilConfig = 'tidelog.retention.paused.until.ms'
+/** Stays when the pause ends, so that `tidelog backup` can tell which backups are from before a restore. */
+const restoredAtConfig = 'tidelog.restored.at.ms'
+const pauseMs = 24 * 3_600_000
+
+const clusterConfigs = ({ brokerConfigs }: HasBrokerConfigs) => brokerConfigs.scopes.get(clusterWide)
+
+/** 0 if no restore is recorded. */
+export const lastRestoreMs = (metadata: HasBrokerConfigs): number =>
+  Number(clusterConfigs(metadata)?.get(restoredAtConfig) ?? 0)
+
+export const pausedUntilMs = (metadata: HasBrokerConfigs): number =>
+  Number(clusterConfigs(metadata)?.get(pausedUntilConfig) ?? 0)
+
+/** The cluster-wide configs of a cluster that is restored now. A longer pause that an operator has set stays. */
+export const configsAfterRestore = (metadata: HasBrokerConfigs, nowMs: number): Map<string, string> =>
+  new Map(clusterConfigs(metadata))
+    .set(restoredAtConfig, `${Math.floor(nowMs)}`)
+    .set(pausedUntilConfig, `${Math.max(Math.floor(nowMs) + pauseMs, pausedUntilMs(metadata))}`)
+
+export function configsWithoutPause(metadata: HasBrokerConfigs): Map<string, string> {
+  const configs = new Map(clusterConfigs(metadata))
+  configs.delete(pausedUntilConfig)
+  return configs
+}

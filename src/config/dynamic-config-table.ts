@@ -3,6 +3,7 @@
  * except those for listeners, TLS, SASL and plug-ins.
  */
 import { invariant } from '../base/invariant.ts'
+import { pausedUntilConfig } from '../cluster/broker-configs.ts'
 import { brokerDefinition } from './configs.ts'
 import { type ConfigDefinition, longMax, topicConfigTable } from './topic-config-table.ts'
 
@@ -72,6 +73,15 @@ const throttles: readonly DynamicDefinition[] = [
   },
 ]
 
+const retentionPause: DynamicDefinition = {
+  name: pausedUntilConfig,
+  type: 'long',
+  default: '0',
+  min: 0,
+  onlyFor: 'cluster',
+  doc: 'The time, in ms since 1970, until which no record, committed offset or transactional id is deleted by age. A restore sets it to a day later, and a nearly full disk deletes it.',
+}
+
 /**
  * Tuning configs that have no effect in tidelog. Tools and test suites set them, so they are validated, stored and
  * shown.
@@ -120,6 +130,7 @@ export const dynamicConfigTable: ReadonlyMap<string, DynamicDefinition> = new Ma
   [
     ...Object.entries(changeable).map(([name, own]) => ({ ...definitionOf(name), ...own })),
     ...throttles,
+    retentionPause,
     ...withoutEffect,
   ]
     .sort((a, b) => (a.name < b.name ? -1 : 1))

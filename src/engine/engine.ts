@@ -15,6 +15,7 @@ import { type NodeId, type TopicId, topicIdText } from '../base/ids.ts'
 import { InvariantViolation } from '../base/invariant.ts'
 import { forgetProducers, hasDirtyReplica } from '../chain/queries.ts'
 import {
+  goesOn,
   journalDiskOf,
   loadIdentity,
   type NodeIdentity,
@@ -115,6 +116,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
       others: () => this.others,
       tiering: this.tiering,
       diskless: this.diskless,
+      isRetentionPaused: () => this.isRetentionPaused,
       fail: error => this.#fail(error),
     }),
   })
@@ -129,6 +131,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   /** Rejects when the engine fails, so that a start in progress does not wait forever. */
   readonly #failure = Promise.withResolvers<never>()
   #failed = false
+  #isServing = false
   /** Whether the node started with a Raft log that may lack acknowledged entries. */
   #wasDamaged = false
 
@@ -170,6 +173,11 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     this.recovery = new DisasterRecovery({ ...this.#lossDeps, clock, random, confirmed, isStateless })
     this.services = new BackgroundServices({
       holds: this.holds,
+      pause: {
+        metadata: () => this.metadata.current,
+        isRestoring: () => this.identity.newLife !== goesOn && !this.#isServing,
+        warn: this.#lossDeps.warn,
+      },
       hasFailed: () => this.#failed,
       io,
       settings: this.#settings,
@@ -372,6 +380,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
             if (this.openTopics.hasNewDefaults) this.#follow(null)
             this.onApplied()
             this.diskless?.changed()
+            this.services.pause.follow()
             if (this.nodeList.haveStatesChanged(this.node.metadata.nodes)) this.tellListeners()
             this.#news.update(this.node)
           },
@@ -530,6 +539,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
       node: () => this.node,
       propose: (command, requestId) => this.metadata.propose(command, requestId),
       saveMetadata: () => this.saveMetadata(),
+      pauseRetention: () => this.services.pause.begin(),
       noteBegun: () => this.#disk?.noteBegun(),
     })
     if (begun === null) this.#serve()
@@ -546,6 +556,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   }
 
   #serve(): void {
+    this.#isServing = true
     this.node.generationBegun()
     this.restore.start()
     this.onApplied()

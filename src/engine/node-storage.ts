@@ -57,6 +57,10 @@ export abstract class NodeStorage {
     return this.services.whyNotStored()
   }
 
+  get isRetentionPaused(): boolean {
+    return this.services.pause.isActive
+  }
+
   get compactor(): BackgroundServices['compactor'] {
     return this.services.compactor
   }

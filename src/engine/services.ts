@@ -30,6 +30,7 @@ import { nodeHealthApi } from './health/node-health.ts'
 import { ReplicaIntegrity } from './integrity/integrity.ts'
 import { MinInsyncUpdater, type MinInsyncUpdaterDeps } from './min-insync-updater.ts'
 import type { OpenTopicRegistry } from './open-topics.ts'
+import { RetentionPause, type RetentionPauseDeps } from './recovery/retention-pause.ts'
 import { RetentionScheduler } from './retention-scheduler.ts'
 import { lostObjects } from './rewriting/lost-objects.ts'
 import { SegmentMerger } from './rewriting/merger.ts'
@@ -47,6 +48,7 @@ export interface BackgroundServicesDeps {
   readonly storage: ClusterHealthDeps['storage'] & MinInsyncUpdaterDeps['storage']
   readonly topics: OpenTopicRegistry
   readonly holds: Holds
+  readonly pause: Pick<RetentionPauseDeps, 'metadata' | 'isRestoring' | 'warn'>
   readonly node: () => Node
   readonly others: () => RemoteReplicas | null
   /** Proposes a command, after raising the cluster's feature level if the command needs that. */
@@ -67,6 +69,7 @@ export class BackgroundServices {
   readonly integrity: ReplicaIntegrity
   readonly backups: BackupService
   readonly retention: RetentionScheduler
+  readonly pause: RetentionPause
   readonly erasure: Eraser | null
   readonly health: ClusterHealth
   /** All services as one, for the shutdown. The engine saves its metadata between their handover and their close. */
@@ -93,6 +96,7 @@ export class BackgroundServices {
       rewriting,
       isAmidBackups,
       holds: deps.holds.compaction,
+      isRetentionPaused: () => this.pause.isActive,
       settings: settings.compaction,
       erasureWaitMs: waitMsOf(settings),
       topics: () => topics.sorted(),
@@ -114,6 +118,13 @@ export class BackgroundServices {
       topics: () => topics.all(),
       holds: deps.holds.retention,
       onEvent,
+      fail,
+    })
+    this.pause = new RetentionPause({
+      ...deps.pause,
+      clock,
+      isNearlyFull: () => store.room.isFull || store.spaceMonitor.isNearlyFull,
+      node,
       fail,
     })
     const waitsForStore = () => this.diskless?.isStalled === true
@@ -155,12 +166,21 @@ export class BackgroundServices {
       fail,
     })
     this.health.addNotes(() => this.#backlogs.notes())
+    this.health.addNotes(() => this.pause.notes())
     this.health.addNotes(() => this.tiering?.storeNotes.notes() ?? [])
     this.#replication = new MinInsyncUpdater({ clock, node, storage, whyNotStored: () => this.whyNotStored(), fail })
     // The first two may be waiting for proposals. The node stops concurrently, which ends those waits.
     const onDisk = closingTogether([this.compactor, this.integrity, this.erasure ?? {}])
     const inStore = { handOver: () => this.#leaveStore(!deps.hasFailed()) }
-    this.all = asOneService([this.retention, onDisk, this.health, this.#backlogs, this.#replication, inStore])
+    this.all = asOneService([
+      this.retention,
+      this.pause,
+      onDisk,
+      this.health,
+      this.#backlogs,
+      this.#replication,
+      inStore,
+    ])
   }
 
   /**

@@ -1,5 +1,6 @@
 /** What a cluster holds beyond `contents.ts`: what read_committed shows, users, ACLs and quotas. And how its nodes are started. */
 import { join } from 'node:path'
+import { pausedUntilConfig } from '../../src/cluster/broker-configs.ts'
 import { apis } from '../../src/wire/api-keys.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
 import { Machines } from '../support/machines.ts'
@@ -70,7 +71,8 @@ export async function clusterContentsOf(cluster: Machines): Promise<ClusterConte
     const { nodeId } = await cluster.leaderOf(topic, 0)
     if (partitions[0]?.start === 0) committed[topic] = await readCommitted(nodes.get(nodeId) as KafkaClient, topic, 0)
   }
-  const configs = await configsOf(client, 'broker', '')
+  // A restore adds the pause of retention, which `test/clients/retention-pause.test.ts` checks.
+  const { [pausedUntilConfig]: _, ...configs } = await configsOf(client, 'broker', '')
   const security = await securityOf(client)
   return { clusterId, topics, groups, committed, ...security, ...(Object.keys(configs).length > 0 && { configs }) }
 }

@@ -507,6 +507,7 @@ export class GroupCoordinator implements AsyncDisposable {
     const recentBytes = this.#deps.configs.settings.groupsBytesMax / 10 / topic.partitions.length
     return new GroupShard({
       clock,
+      isRetentionPaused: () => storage.isRetentionPaused,
       settings: this.#settings,
       kindDeps: this.#deps,
       recentMax: Math.min(this.#bounds.recentMax, Math.floor(recentBytes / unpackedGroupBytes)),

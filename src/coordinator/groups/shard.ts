@@ -39,6 +39,7 @@ export interface GroupShardDeps {
   readonly clock: Clock
   readonly settings: GroupSettings
   readonly kindDeps: KindDeps
+  readonly isRetentionPaused: () => boolean
   /** How many idle groups stay unpacked. Queues, and consumers with assigned partitions, are busy without members. */
   readonly recentMax: number
   /**
@@ -322,6 +323,7 @@ export class GroupShard {
   }
 
   #expire(groupIds: readonly string[]): void {
+    if (this.#deps.isRetentionPaused()) return
     this.#sweeps.add(groupIds, groupId => {
       if (mayDeleteByAge(this.#deps.clock)) this.tell(groupId, { do: 'expire' })
     })

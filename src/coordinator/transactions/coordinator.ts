@@ -382,6 +382,7 @@ export class TransactionCoordinator implements AsyncDisposable {
     )
     return new TransactionShard({
       clock,
+      isRetentionPaused: () => storage.isRetentionPaused,
       settings: this.#settings,
       log: live =>
         new CoordinatorStateLog({

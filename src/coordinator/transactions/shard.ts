@@ -31,6 +31,7 @@ import { expiryMs } from './writes.ts'
 export interface TransactionShardDeps {
   readonly clock: Clock
   readonly settings: TransactionSettings
+  readonly isRetentionPaused: () => boolean
   /**
    * Creates the log for this partition of `__transaction_state`. When the log is rewritten to shorten it, `live`
    * supplies the transactions' current records.
@@ -195,7 +196,7 @@ export class TransactionShard implements StateShard {
   }
 
   #hasExpired(idle: StoredTransaction, nowMs: number): boolean {
-    return idle.updatedMs + this.#deps.settings.expirationMs <= nowMs
+    return idle.updatedMs + this.#deps.settings.expirationMs <= nowMs && !this.#deps.isRetentionPaused()
   }
 
   /**

@@ -85,6 +85,7 @@ export interface ClusterNote {
     | 'STORE_CREDENTIALS_EXPIRING'
     | 'OBJECT_UNREADABLE'
     | 'ERASURE_LATE'
+    | 'RETENTION_PAUSED'
     | 'BACKLOG_GROWING'
     | 'BATCH_EXCEEDS_MEMORY'
     | 'METADATA_LARGE'

@@ -130,6 +130,8 @@ export interface Storage {
   readonly metadata: MetadataStore
   readonly features: Features
   readonly brokerConfigs: BrokerConfigStore
+  /** After a restore, no record, committed offset or transactional id is deleted by age for a while. */
+  readonly isRetentionPaused: boolean
   readonly groupConfigs: GroupConfigStore
   /** The members of the metadata's Raft group, as this node knows them. */
   quorum(): Quorum

@@ -55,6 +55,7 @@ import { SegmentTrimmer, type TrimmerDeps } from './trimmer.ts'
 
 export interface CompactorDeps extends SwapperDeps, TrimmerDeps {
   readonly holds: HoldList
+  readonly isRetentionPaused?: () => boolean
   /** Undefined for the defaults. */
   readonly settings: CompactionSettings | undefined
   /**
@@ -423,9 +424,10 @@ export class Compactor {
 
   get #planning(): PlannerDeps {
     const { store, replicas, node, rewriting, holds } = this.#deps
+    const isRetentionPaused = this.#deps.isRetentionPaused?.() === true
     const { clock } = store.io
     const isStoreOpen = rewriting?.isOpen() === true && clock.monotonicMs() >= this.#storeAgainMs
-    return { clock, node: node(), replicas, isStoreOpen, holds, tombstones: this.#tombstones }
+    return { clock, node: node(), replicas, isStoreOpen, holds, isRetentionPaused, tombstones: this.#tombstones }
   }
 
   /**
@@ -451,6 +453,7 @@ export class Compactor {
       const isWanted = (record: PartitionRecord, old: readonly SegmentId[]) => this.#isWanted(id, record, old, 'store')
       const check = () => this.#check(partition, id)
       const deps: RoundDeps = {
+        isRetentionPaused: this.#deps.isRetentionPaused?.() === true,
         store: await roundStoreOf(this.#deps.rewriting ?? null, id, plan, isWanted),
         log,
         compute,

@@ -38,6 +38,7 @@ export interface PlannerDeps {
   /** Whether this node may write to the object store. */
   readonly isStoreOpen: boolean
   readonly holds: HoldList
+  readonly isRetentionPaused?: boolean
   readonly tombstones: TombstoneSchedule
 }
 
@@ -124,6 +125,7 @@ export async function prospectOf(
   const duePlanBelow = (end: number) => {
     const dirty = planOf(segmentsUnder(pressure, sealed), end as Offset, rules, nowMs)
     if (dirty?.isDue === true) return dirty
+    if (deps.isRetentionPaused === true) return null
     const clean = tombstonePlanOf(sealed, end as Offset, rules, nowMs)
     return clean !== null && deps.tombstones.isDue(partition, clean) ? clean : null
   }

@@ -28,10 +28,10 @@ export class PartitionRetention {
 
   /** The leader's periodic check: rolls the open segment if it is old enough, then applies retention. Returns what was deleted. */
   async check(open: SegmentReplica, rolls: SegmentRoller, heldFrom: AskHolds): Promise<RetentionResult | null> {
-    const { settings, clock } = this.#state.deps
+    const { settings, clock, isRetentionPaused } = this.#state.deps
     const checked = settings()
     const rules = retentionRules(checked)
-    const now = deletionTimeMs(clock)
+    const now = isRetentionPaused() ? Number.NEGATIVE_INFINITY : deletionTimeMs(clock)
     const expiring = rolls.rollIfOld(open, rules.retentionMs, now)
     // Wait for the roll, so that this check also deletes the expired records of the open segment.
     if (expiring !== null) await expiring

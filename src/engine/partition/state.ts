@@ -31,6 +31,7 @@ export interface PartitionDeps {
   /** Returns null if there are no other nodes. */
   readonly others: () => RemoteReplicas | null
   readonly settings: () => TopicSettings
+  readonly isRetentionPaused: () => boolean
   /** Null without an object store. */
   readonly tiering: Tiering | null
   readonly diskless: DisklessService | null

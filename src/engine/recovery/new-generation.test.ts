@@ -49,6 +49,7 @@ class Starting {
         return metadata.apply(command, requestId)
       },
       saveMetadata: () => this.saveMetadata(),
+      pauseRetention: async () => {},
       noteBegun: () => void this.begun++,
     })
   }

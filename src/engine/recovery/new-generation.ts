@@ -32,6 +32,7 @@ export interface NewGenerationDeps {
   readonly clock: Clock
   readonly node: () => Pick<Node, 'catchUp' | 'isOver'> & { readonly metadata: Metadata }
   readonly propose: (command: Command, requestId?: TopicId) => Promise<Outcome>
+  readonly pauseRetention: () => Promise<void>
   /** Saves a metadata snapshot in the data directory. */
   readonly saveMetadata: () => Promise<void>
   /** Records in the identity file that the next start need not begin a new generation. */
@@ -129,7 +130,8 @@ async function begin(deps: NewGenerationDeps): Promise<void> {
   noteBegun()
 }
 
-async function proposeGeneration({ identity, node, propose, clock }: NewGenerationDeps, era: number): Promise<void> {
+async function proposeGeneration(deps: NewGenerationDeps, era: number): Promise<void> {
+  const { identity, node, propose, pauseRetention, clock } = deps
   const outcome = await untilDecided(clock, async () => {
     // Catch up with the controller first. A node is registered before it has the current metadata, and its own may not
     // show that another node has already begun the generation.
@@ -140,7 +142,11 @@ async function proposeGeneration({ identity, node, propose, clock }: NewGenerati
     // it, perhaps hours ago.
     if (identity.newLife === sameEra && hasBegunSince(identity.segmentIdBefore, metadata)) return done()
     const generation = beginGenerationCommand(metadata, Math.max(era, metadata.era), clock.nowMs())
-    return propose(generation, generationRequestId(generation, metadata))
+    // Another node may begin the generation during the next wait, and the id must then be the same as that node's.
+    const requestId = generationRequestId(generation, metadata)
+    // First, so that no partition gets a leader without the pause.
+    await pauseRetention()
+    return propose(generation, requestId)
   })
   // STALE means that another node has already begun the generation.
   if (!outcome.ok && outcome.error !== 'STALE') throw new TidelogError('REFUSED', outcome.message)

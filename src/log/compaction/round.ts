@@ -37,6 +37,8 @@ export interface RoundDeps {
   readonly segmentBytes: number
   readonly indexIntervalBytes: number
   readonly deleteRetentionMs: number
+  /** Keeps tombstones whose time is over. */
+  readonly isRetentionPaused?: boolean
   /** Returns the aborted transactions that overlap `[from, to)`. */
   readonly abortedIn: (from: Offset, to: Offset) => Promise<readonly AbortedTransaction[]>
   readonly producers: readonly LastOfProducer[]
@@ -129,7 +131,7 @@ async function withKeyMap<T>(
   }
   const nowMs = clock.nowMs()
   const secret = random.bytes(8)
-  const keepsExpired = !mayDeleteByAge(clock)
+  const keepsExpired = deps.isRetentionPaused === true || !mayDeleteByAge(clock)
   const work = compute.compaction<Inherited>({
     ...{ records, mapBytesMax, secret, dirtyFrom, nowMs, deleteRetentionMs, aborted, abortedInDirty, producers },
     keepsExpired,

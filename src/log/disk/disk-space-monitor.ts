@@ -47,6 +47,11 @@ export class DiskSpaceMonitor {
     this.#onSpace = options.onSpace
   }
 
+  /** Whether the operator has been warned of little free space, and it has not recovered since. */
+  get isNearlyFull(): boolean {
+    return this.#told.size > 0
+  }
+
   start(): void {
     void this.#check()
   }

@@ -13,11 +13,13 @@ import { diskless } from '../../base/feature-levels.ts'
 import { type DiskId, type LogIndex, type NodeId, type Term, type TopicId, topicIdText } from '../../base/ids.ts'
 import { emptyRope } from '../../base/rope.ts'
 import { type Partition, partitionKey } from '../../chain/segment.ts'
+import { clusterWide, configsAfterRestore, withScope } from '../../cluster/broker-configs.ts'
 import { withSegment } from '../../cluster/chain-changes.ts'
 import { skippedBetween } from '../../cluster/generations.ts'
 import { loadIdentity, type NodeIdentity, newIdentity, saveIdentity } from '../../cluster/identity.ts'
 import { givenUpFrom } from '../../cluster/losses.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
+import { noDisk } from '../../cluster/peer-records.ts'
 import { decodeMetadata, encodeMetadata, fromFile, metadataFile, toFile } from '../../cluster/snapshot.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Disk } from '../../io/disk.ts'
@@ -56,7 +58,10 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
   const identity = { ...newIdentity(random, 0 as NodeId), clusterId: clusterId as TopicId }
   const era = await claimEra(store, clusterId, { diskId: identity.diskId, isOurs: () => false })
   io.onClaimed?.(era)
-  const { snapshot: copy, key, state } = await newestState(io, clusterId, era)
+  const found = await listMetadata(store, clusterId)
+  const { snapshot: copy, key, state } = await newestState(io, clusterId, era, found)
+  // Only `tidelog restore` claims an era for no disk.
+  const isFromBackup = found.claims.some(claim => claim.diskId === noDisk && claim.era > state.era)
   const self = { nodeId: nodeId ?? key.nodeId, diskId: identity.diskId }
   // Name the restore's own objects after an incarnation that no process ever runs with; the node's next one is higher.
   const name = { nodeId: self.nodeId, incarnation: restoredIncarnation(state, self.nodeId, era) }
@@ -80,6 +85,8 @@ export async function restoreDisk(io: RestoreIo, clusterId: ClusterId, nodeId: N
     // No record is lost, so the group and transaction coordinators have nothing to repair.
     if (io.acceptDataLoss !== true) metadata.restoredFrom = 0
   }
+  if (isFromBackup)
+    metadata.brokerConfigs = withScope(metadata.brokerConfigs, clusterWide, configsAfterRestore(metadata, io.nowMs))
   const { lastIndex, lastTerm } = copy.saved
   const snapshot = {
     index: (lastIndex + 1) as LogIndex,
@@ -175,8 +182,7 @@ const contested = (clusterId: ClusterId) =>
  * Loads the newest metadata snapshot and applies the log after it. `era` is already claimed, which fences the old
  * cluster, so every command that its leader has confirmed as uploaded is in the store by now.
  */
-async function newestState(io: RestoreIo, clusterId: ClusterId, era: number) {
-  const found = await listMetadata(io.store, clusterId)
+async function newestState(io: RestoreIo, clusterId: ClusterId, era: number, found: MetadataListing) {
   const { snapshot, key } = await newestSnapshot(io, clusterId, found)
   const state = decodeMetadata(snapshot.saved.state)
   const log = await listLogAfter(io.store, clusterId, key)
