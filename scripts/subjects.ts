@@ -50,6 +50,7 @@ export const subjects: readonly (readonly [patterns: readonly string[], suites: 
   [['src/{link,services/links}/**'], 'sim-nodes operations'],
   [['src/{embed,cli/embedded-server}/**', 'languages/**'], 'any-language packages'],
   [['src/*/tables/**'], 'sim-tables tables'],
+  [['src/cli/backup*/**'], 'sim-backups operations'],
   [['src/{*/schemas,services/registry}/**'], 'schemas'],
   [['src/{security,server,services,config,cli}/**'], 'clients operations'],
   [['src/{console,server/http}/**'], 'console'],

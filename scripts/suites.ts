@@ -13,6 +13,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'sim/cores/{clients,mutants/*,scenarios/*}.test.ts',
     'sim/single/{determinism,mutants,scenarios/short-journal,store-hours}.test.ts',
     'sim/large/restarts.test.ts',
+    'test/backup-year.test.ts',
     'sim/tables/{run,writer,year}.test.ts',
     'sim/search/*-model.test.ts',
     'src/**/{walk,random-walk,soundness}.test.ts',

@@ -19,6 +19,7 @@ interface Made {
   readonly parts: readonly { readonly node: number; readonly takenAtMs: number }[]
   readonly missingNodes: readonly number[]
   readonly removed: readonly string[]
+  readonly spared: readonly string[]
 }
 
 const waitMs = 60_000
@@ -142,20 +143,35 @@ describe('a set of all nodes', () => {
     assert.ok(Math.max(...parts.map(({ takenAtMs }) => takenAtMs)) <= firstFileMs + 10)
   })
 
-  it('counts and deletes no backup of a single node, and is not deleted by one', async () => {
+  it('counts and deletes no backup of a single node, is not deleted by one, and is not confused with one', async () => {
     const folder = at('mixed')
-    const single = async () => (await nodes.run(`backup ${folder} --keep 1 -o name`)).trim()
+    const single = async () => (await nodes.run(`backup ${folder} --one-node --keep 1 -o name`)).trim()
     const first = await backUp(nodes.cli, `${folder} --keep 2`)
     const own = await single()
     const second = await backUp(nodes.cli, `${folder} --keep 2`)
     assert.deepEqual(second.removed, [])
     assert.deepEqual((await backUp(nodes.cli, `${folder} --keep 2`)).removed, [basename(first.path)])
     assert.ok(existsSync(join(own, 'backup.json')))
-    const { stdout, stderr } = await offline.run(words(`restore ${folder} -D ${at('single')} --all-nodes -o json`))
-    assert.equal(JSON.parse(stdout).backup, own)
-    assert.match(stderr, /set-.* is newer than this backup/)
+    await assertFails(`restore ${folder} -D ${at('single')} --all-nodes`, 2, /differ in their nodes; name the backup/)
     await single()
     assert.equal(setsIn(folder).length, 2)
+  })
+
+  it('is taken by the plain command, replaces the one-node backups of its job, and restores that node without --node-id', async () => {
+    const folder = at('plain')
+    const own = (await nodes.run(`backup ${folder} --one-node -o name`)).trim()
+    const made = JSON.parse(await nodes.run(`backup ${folder} --keep 1 -o json`))
+    assert.deepEqual([made.node, made.damaged, made.parts.length, made.removed], [1, [], 4, [basename(own)]])
+    const restored = await offline.text(words(`restore ${folder} -D ${at('named')} --all-nodes -o json`))
+    assert.equal(JSON.parse(restored).backup, join(made.path, 'node-1'))
+  })
+
+  it('is saved with its named node by the plain command, which exits with 1, if another node refuses', async () => {
+    await using busy = await KafkaClient.connect(nodes.cluster.node(2).port)
+    assert.equal((await busy.call(beginBackupApi, 0, {})).errorCode, 0)
+    const { code, stdout } = await nodes.cli.run(words(`backup ${at('refused')} -o name`))
+    assert.equal(code, 1)
+    await offline.text(words(`restore ${stdout.trim()} -D ${at('saved')} --all-nodes`))
   })
 
   it('neither counts nor deletes the sets of another cluster, and refuses the addresses of two', async () => {
@@ -240,7 +256,11 @@ describe('a set of all nodes', () => {
     await nodes.restore(lacking.path, [1, 2, 3])
     await nodes.assertHas(nodes.acknowledged)
     assert.deepEqual((await backUp(nodes.cli, `${folder} --keep 2`)).removed, [basename(first.path)])
-    assert.equal((await backUp(nodes.cli, `${folder} --keep 2`)).removed.length, 2)
+    // These two are the newest from before the restore.
+    assert.deepEqual((await backUp(nodes.cli, `${folder} --keep 2`)).spared, [
+      basename(lacking.path),
+      basename(second.path),
+    ])
   })
 
   it('takes each node’s own address if the advertised one leads to a single node', async () => {
@@ -256,9 +276,9 @@ describe('a set of all nodes', () => {
   })
 })
 
-describe('a set of nodes that run release 0.8.0', { skip: isHistoryMissing('715c0d3') }, () => {
+describe('a set of nodes that run release 0.9.0', { skip: isHistoryMissing('e36d1f0') }, () => {
   const nodes = new FourNodes()
-  before(() => nodes.start('715c0d3'))
+  before(() => nodes.start('e36d1f0'))
   after(nodes.stop)
 
   it('is complete, and restores the cluster', () => nodes.assertRoundTrip(nodes.at('sets')))
@@ -278,7 +298,8 @@ describe('a set of a standalone broker', () => {
     await eventually(waitMs, 'local retention', async () => (await client.earliestLocal('clicks', 0)) >= 1)
     const hasFirst = () => filesIn(options.dataDir, '.log').some(path => path.includes('0'.repeat(20)))
     await eventually(waitMs, 'the deletion of the first segment', () => !hasFirst())
-    const { path } = await backUp(cli, join(dir.path, 'sets'))
+    const { path, stderr } = await backUp(cli, join(dir.path, 'sets'))
+    assert.match(stderr, /only the object store has \d segments?: clicks-0 at offsets 0 to 0/)
     await broker.stop()
     await assertComplete(path)
     const moved = join(dir.path, 'moved')
@@ -305,7 +326,8 @@ describe('a set of a standalone broker', () => {
       assert.match((await backUp(cli, `${folder} --keep 1`, 1)).stderr, /has 1 corrupt file/)
     await assertFails(`restore ${folder} -D ${join(dir.path, 'none')}`, 5, /no set is complete/)
     flipByte(log)
-    assert.equal((await backUp(cli, `${folder} --keep 1`)).removed.length, 2)
+    assert.equal(setsIn(folder).length, 1)
+    assert.equal((await backUp(cli, `${folder} --keep 1`)).removed.length, 1)
     await assertComplete(folder)
     await offline.text(words(`restore ${folder} -D ${join(dir.path, 'restored')}`))
   })

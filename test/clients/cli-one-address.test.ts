@@ -127,18 +127,21 @@ describe('the CLI, with all brokers behind one address', () => {
     assert.match(await refusal(`cluster health -b localhost:${balancer.port}`), /^[1-9].* leads to two clusters/)
   })
 
-  it("refuses a backup through the shared address, and takes one through a node's own address", async () => {
+  it("refuses the backup of one node through the shared address, and takes one through a node's own address", async () => {
     const folder = join(dir, 'backup')
     for (const address of [cluster.oneAddress, cluster.oneAddress.replace('localhost', '127.0.0.1')])
       assert.match(
-        await refusal(`backup ${folder} -b ${address}`),
+        await refusal(`backup ${folder} --one-node -b ${address}`),
         /^2 .* one address for a whole cluster.*own address/,
       )
-    assert.equal((await json<{ node: number }>(`backup ${folder} -b localhost:${cluster.node(2).kafka}`)).node, 2)
+    assert.equal(
+      (await json<{ node: number }>(`backup ${folder} --one-node -b localhost:${cluster.node(2).kafka}`)).node,
+      2,
+    )
   })
 
   it('backs up all nodes through the shared address', async () => {
-    const { parts } = await json<{ parts: { node: number }[] }>(`backup ${join(dir, 'sets')} --all-nodes`)
+    const { parts } = await json<{ parts: { node: number }[] }>(`backup ${join(dir, 'sets')}`)
     assert.deepEqual(
       parts.map(({ node }) => node),
       [1, 2, 3],

@@ -24,7 +24,8 @@ it('a cluster restored from backups raises its leader epochs once, and not again
   await cluster.whole()
   const before = await leaderEpochOf(first, 'clicks')
   const backups = (nodeId: number) => join(dir.path, `backups-${nodeId}`)
-  for (const { nodeId, port } of cluster.nodes) await new Cli(`127.0.0.1:${port}`).text(['backup', backups(nodeId)])
+  for (const { nodeId, port } of cluster.nodes)
+    await new Cli(`127.0.0.1:${port}`).text(['backup', backups(nodeId), '--one-node'])
   for (const node of cluster.nodes) await node.kill()
   for (const { nodeId, options } of cluster.nodes) {
     await rm(options.dataDir, { recursive: true })

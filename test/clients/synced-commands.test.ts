@@ -4,7 +4,8 @@ import { spawn } from 'node:child_process'
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
-import { backupsIn, findBackup } from '../../src/cli/backup-folder/folder.ts'
+import { type Backup, listBackups } from '../../src/cli/backup-folder/folder.ts'
+import { readPart } from '../../src/cli/backup-folder/part.ts'
 import { append, create, offline, small, untilFlushed } from '../support/advice.ts'
 import { Command } from '../support/cli.ts'
 import { site } from '../support/stateless-site.ts'
@@ -29,6 +30,8 @@ describe('on a volume without hard links', { skip: withoutStrace }, () => {
   const backUp = (name: string) => ['backup', on(name), '--keep', '1', '--brokers', node.address]
   const restore = (name: string) => ['restore', on(name), '--data-dir', on(`${name}-restored`)]
 
+  const findBackup = async (folder: string) => readPart(((await listBackups(folder)).backups[0] as Backup).path)
+
   /** Runs a command that must succeed, and returns its system calls on the volume. */
   async function traced(words: readonly string[]): Promise<string[]> {
     const filters = ['-e', 'trace=/^(mkdir|open|rename|link|unlink|fsync|fdatasync)', '-e', 'inject=/^link:error=EPERM']
@@ -41,21 +44,14 @@ describe('on a volume without hard links', { skip: withoutStrace }, () => {
   async function assertReplaced(words: readonly string[]): Promise<void> {
     await offline.text(words)
     const calls = await traced(words)
-    const deletion = calls.findIndex(line => /unlink.*Z[.\d]*\/backup\.json/.test(line))
+    const deletion = calls.findIndex(line => /rename.*removed-set/.test(line))
     assert.ok(deletion > 0)
     assert.deepEqual(unsynced(calls.slice(0, deletion)), [])
   }
 
   it('a backup is synced before the older one is deleted', () => assertReplaced(backUp('replaced')))
 
-  it('a set is synced before the older one is deleted', async () => {
-    const words = [...backUp('sets'), '--all-nodes']
-    await offline.text(words)
-    const calls = await traced(words)
-    const deletion = calls.findIndex(line => /rename.*removed-set/.test(line))
-    assert.ok(deletion > 0)
-    assert.deepEqual(unsynced(calls.slice(0, deletion)), [])
-  })
+  it('a set is synced before the older one is deleted', () => assertReplaced([...backUp('sets'), '--all-nodes']))
 
   it('a backup of the object store is synced before the older backup is deleted', async () => {
     const stateless = await at.start('stateless', ...at.stateless())
@@ -106,7 +102,7 @@ describe('on a volume without hard links', { skip: withoutStrace }, () => {
     await rename((await findBackup(on('clock'))).path, on('clock/2999-01-01T00-00-00Z'))
     const { path } = (await offline.json([...backUp('clock'), '-o', 'json'])) as { path: string }
     assert.deepEqual(
-      (await backupsIn(on('clock'))).map(name => on(`clock/${name}`)),
+      (await listBackups(on('clock'))).backups.map(backup => backup.path),
       [path],
     )
   })

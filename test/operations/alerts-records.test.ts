@@ -166,7 +166,8 @@ describe('within five minutes, a critical alert fires for', { skip: skipWithout(
     await scrapeWhen(cluster.nodes, allHealthy)
     const absent = await cluster.leaderOf('orders', 0)
     const restored = cluster.nodes.filter(node => node !== absent)
-    for (const node of restored) await cliAt(node.process).text(['backup', `${node.options.dataDir}-backup`])
+    for (const node of restored)
+      await cliAt(node.process).text(['backup', `${node.options.dataDir}-backup`, '--one-node'])
     for (const node of cluster.nodes) await node.kill()
     for (const { dataDir } of restored.map(({ options }) => options)) {
       await rm(dataDir, { recursive: true })

@@ -145,10 +145,10 @@ it('a restored cluster keeps the records of its newest backup only if that node 
   await create(nodes[2], 'orders', 1000, [3, 1, 2])
   await append(nodes[2], 'orders', 'in all backups')
   await untilHealthy(nodes[2])
-  for (const node of [nodes[0], nodes[1]]) await backUp(node, `${node.dataDir}-backups`)
+  for (const node of [nodes[0], nodes[1]]) await backUp(node, `${node.dataDir}-backups`, '--one-node')
   await append(nodes[2], 'orders', 'in the newest')
   await create(nodes[2], 'lately')
-  await backUp(nodes[2], `${nodes[2].dataDir}-backups`)
+  await backUp(nodes[2], `${nodes[2].dataDir}-backups`, '--one-node')
 
   await restore(...nodes)
   const early = await ready(spawn(1), spawn(2))

@@ -45,7 +45,7 @@ test('after a restore, a node that joined later than the backups is named in hea
   await untilHealthy(founders[0])
   await create(founders[0], 'orders')
   await cliAt(founders[0]).text(['produce', 'orders'], 'before\n')
-  for (const node of founders) await cliAt(node).text(['backup', `${node.dataDir}-backup`])
+  for (const node of founders) await cliAt(node).text(['backup', `${node.dataDir}-backup`, '--one-node'])
   const joiner = await at.start('node-4', ...joining)
   await untilHealthy(joiner)
 

@@ -50,7 +50,7 @@ it(`no schema id is issued for two schemas, through ${kills} kills and two resto
   await assertKept(backedUp)
   const cliOf = ({ port }: Machine) => new Cli(`127.0.0.1:${port}`)
   const backupOf = ({ nodeId }: Machine) => join(dir.path, `backup-${nodeId}`)
-  for (const node of cluster.nodes) await cliOf(node).text(['backup', backupOf(node)])
+  for (const node of cluster.nodes) await cliOf(node).text(['backup', backupOf(node), '--one-node'])
 
   for (let left = kills; left > 0; left--) {
     const { controller } = await json<{ controller: number | null }>(cluster.node(1).httpPort, '/api/v1/cluster')

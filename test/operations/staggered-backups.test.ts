@@ -34,7 +34,7 @@ async function fourNodes(configs: TidelogOptions['set'] = {}) {
       await untilHealthy(node(1))
     },
     async backUp(...nodeIds: number[]) {
-      for (const id of nodeIds) await cliAt(node(id)).text(['backup', at.pathOf(`backup-${id}`)])
+      for (const id of nodeIds) await cliAt(node(id)).text(['backup', at.pathOf(`backup-${id}`), '--one-node'])
     },
     async restore() {
       await at.wipe(...nodes)

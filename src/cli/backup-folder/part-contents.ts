@@ -10,7 +10,7 @@ import { findJournalFiles } from '../../log/journal/journal-replay.ts'
 import { JournalFindings } from '../../log/recovery/journal-findings.ts'
 import { loadCheckpointTable } from '../../log/segments/checkpoint.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
-import type { Stored } from './folder.ts'
+import type { Part } from './part.ts'
 
 export interface PartContents {
   readonly identity: NodeIdentity
@@ -21,7 +21,7 @@ export interface PartContents {
   readonly held: ReadonlySet<SegmentId>
 }
 
-export async function readPart(part: Stored): Promise<PartContents> {
+export async function contentsOf(part: Part): Promise<PartContents> {
   const disk = readOnlyDisk(part)
   const identity = await loadIdentity(disk)
   if (identity === null) throw new TidelogError('CORRUPT', 'it has no identity')
@@ -46,11 +46,14 @@ export async function readPart(part: Stored): Promise<PartContents> {
   const kept = (segments: Iterable<SegmentId>) => [...segments].filter(id => !findings.wasDropped(id))
   const { restored } = await loadRaft(disk, findings.raft, [])
   const held = new Set([...kept(written), ...findings.foundReplicas().map(({ id }) => id)])
+  // The journal still names a replica whose file the node's disk has lost.
+  for (const path of part.manifest.vanished ?? [])
+    if (path.endsWith('.log')) held.delete(segmentIdOfPath(path) as SegmentId)
   return { identity, log: restored, sealed: new Set(kept(sealed)), held }
 }
 
 /** Lists only the manifest's files, because an unfinished part also has those of earlier attempts. */
-function readOnlyDisk({ path, manifest }: Stored): Disk {
+function readOnlyDisk({ path, manifest }: Part): Disk {
   const disk = nodeDisk(path)
   const unchanged = async () => {}
   return {

@@ -9,7 +9,7 @@ import { flattenRope } from '../../base/rope.ts'
 import { readBackupApi } from '../../broker/internal/messages.ts'
 import { pieceBytes } from '../../log/disk/background-throttle.ts'
 import { open } from '../../platform/disk/held-files.ts'
-import type { StoredFile } from '../backup-folder/folder.ts'
+import type { StoredFile } from '../backup-folder/part.ts'
 import type { BrokerConnection } from '../client/broker-connection.ts'
 import { CliError } from '../terminal/failure.ts'
 
@@ -32,6 +32,8 @@ export interface Fetched {
   /** Number of bytes already present locally, initially from the previous backup. `checksum` covers them. */
   position: number
   checksum: number
+  /** How many of those bytes were not downloaded. */
+  reusedBytes: number
   /**
    * True once the broker has confirmed, by checksum, that its file starts with the bytes already present locally. The
    * request for the first piece checks that.
@@ -49,6 +51,8 @@ export interface FetchDeps {
 }
 
 const wantedMax = 200
+/** How much one request may make the broker read for checksums, so that it responds in time. A larger file goes alone. */
+const provenBytesMax = 256 << 20
 
 export async function fetchFiles(files: readonly Fetched[], deps: FetchDeps): Promise<void> {
   let at = 0
@@ -56,7 +60,7 @@ export async function fetchFiles(files: readonly Fetched[], deps: FetchDeps): Pr
   try {
     while (at < files.length) {
       deps.signal.throwIfAborted()
-      for (const piece of await ask(files.slice(at, at + wantedMax), deps)) {
+      for (const piece of await readPieces(deps.broker, deps.backup, files.slice(at, at + wantedMax))) {
         const file = files[at] as Fetched
         const bytes = piece.bytes === null ? Buffer.alloc(0) : flattenRope(piece.bytes)
         if (piece.file !== file.file || crc32c(bytes) !== piece.checksum)
@@ -66,7 +70,8 @@ export async function fetchFiles(files: readonly Fetched[], deps: FetchDeps): Pr
           continue
         }
         open ??= await openTarget(file.target)
-        if (piece.position !== file.position) Object.assign(file, { position: piece.position, checksum: 0 })
+        if (piece.position !== file.position)
+          Object.assign(file, { position: piece.position, checksum: 0, reusedBytes: 0 })
         // Discard any bytes that an earlier attempt left after this position.
         if (!file.isProven) await open.truncate(file.position)
         file.isProven = true
@@ -93,14 +98,21 @@ export async function fetchFiles(files: readonly Fetched[], deps: FetchDeps): Pr
   }
 }
 
-async function ask(files: readonly Fetched[], { broker, backup }: FetchDeps) {
-  const wanted = files.map(({ file, position, checksum, isProven }) => ({
-    file,
-    position,
-    checksumBefore: isProven || position === 0 ? -1 : checksum,
-  }))
+/** Returns a piece of each of the first files, and at least one. */
+export async function readPieces(
+  broker: BrokerConnection,
+  backup: number,
+  files: readonly Pick<Fetched, 'file' | 'position' | 'checksum' | 'isProven'>[],
+) {
+  const wanted = []
+  let provenBytes = 0
+  for (const { file, position, checksum, isProven } of files) {
+    wanted.push({ file, position, checksumBefore: isProven || position === 0 ? -1 : checksum })
+    if (!isProven) provenBytes += position
+    if (provenBytes > provenBytesMax) break
+  }
   const { errorCode, refusal, pieces } = await broker.ask(readBackupApi, 0, { backup, wanted })
-  if (errorCode !== 0) throw new SnapshotLostError(refusal ?? 'the broker rejected the request')
+  if (errorCode !== 0 || pieces.length === 0) throw new SnapshotLostError(refusal ?? 'the broker rejected the request')
   return pieces
 }
 

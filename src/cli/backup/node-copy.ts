@@ -2,45 +2,33 @@
  * Copies one node's files as of the point in time at which its backup began. It reuses unchanged files from the
  * previous backup, downloads the rest and verifies the new files.
  */
-import { join } from 'node:path'
 import { exitCodes } from '../../base/errors.ts'
 import { flattenRope } from '../../base/rope.ts'
 import { type beginBackupApi, endBackupApi, listBackupApi, readBackupApi } from '../../broker/internal/messages.ts'
 import { open } from '../../platform/disk/held-files.ts'
 import type { Body } from '../../wire/messages/schema.ts'
-import {
-  type BackupInProgress,
-  isBackupPath,
-  type Manifest,
-  type Stored,
-  type StoredFile,
-} from '../backup-folder/folder.ts'
+import type { Formats } from '../backup-folder/checks.ts'
+import { isBackupPath, type Manifest, type StoredFile, stemOf } from '../backup-folder/part.ts'
+import type { PartInProgress } from '../backup-folder/part-in-progress.ts'
+import type { PartCopy } from '../backup-folder/take.ts'
 import type { BrokerConnection } from '../client/broker-connection.ts'
-import { verdictOf } from '../inspect/verdict.ts'
 import { CliError } from '../terminal/failure.ts'
 import { bytesText } from '../terminal/output.ts'
 import type { ProgressLine } from '../terminal/progress.ts'
 import { version } from '../terminal/version.ts'
-import { type Fetched, fetchFiles, SnapshotLostError } from './fetch.ts'
+import { type Fetched, fetchFiles, readPieces, SnapshotLostError } from './fetch.ts'
 
-/** Timeout of a request. The broker may have to read a large file before it responds. */
-export const answerMsMax = 120_000
-/**
- * Maximum number of backup attempts, each at a new point in time, if the broker cannot retain the files until they are
- * downloaded. Files that were already downloaded are reused.
- */
-export const momentsMax = 5
-export const beginAttemptsMax = 10
-export const beginPauseMs = 300
 /**
  * How many bytes at the end of a seal file are compared to decide whether a segment is unchanged. They include a
  * checksum over the contents of the segment's files.
  */
 const sealEndBytes = 32
-const tailsMax = 500
+const askedMax = 500
 const awakeMs = 5_000
 
 export type Begun = Body<typeof beginBackupApi.response>
+
+export type NodeCopy = Omit<PartCopy, 'damaged'>
 
 export interface NodeCopyDeps {
   readonly broker: BrokerConnection
@@ -49,47 +37,37 @@ export interface NodeCopyDeps {
   readonly progress: Pick<ProgressLine, 'tell'>
 }
 
-/** All files of a node, synced in a backup that is not finished yet. */
-export interface NodeCopy {
-  readonly unfinished: BackupInProgress
-  readonly manifest: Manifest
-  readonly newBytes: number
-  /** The files that this or an interrupted attempt has downloaded. */
-  readonly downloaded: readonly StoredFile[]
-}
-
 interface Listed {
   readonly path: string
+  /** -1 for an immutable file. */
   readonly end: number
   readonly bytes: number
 }
 
-export async function copyNode(
-  { broker, begun, signal, progress }: NodeCopyDeps,
-  unfinished: BackupInProgress,
-  before: Stored | null,
-): Promise<NodeCopy> {
-  const { backup: id, takenAtMs, clusterId, nodeId, nodes } = begun
+export async function copyNode(deps: NodeCopyDeps, unfinished: PartInProgress): Promise<NodeCopy> {
+  const { broker, begun, signal, progress } = deps
+  const { backup, takenAtMs, clusterId, nodeId, nodes } = begun
   try {
-    const listed = await listFiles(broker, id, begun.files)
-    const files: StoredFile[] = []
-    const missing = await takeKnown({ broker, id, listed, unfinished, before }, files)
-    const resumed = files.filter(({ path }) => unfinished.has.has(path))
+    const listed = await listFiles(broker, backup, begun.files)
+    const { taken, missing } = await takeKnown(deps, listed, unfinished)
     const fresh: StoredFile[] = []
-    let newBytes = 0
+    let downloadedBytes = 0
     await fetchFiles(missing, {
       broker,
-      backup: id,
+      backup,
       signal,
       onBytes: count => {
-        newBytes += count
-        progress.tell(() => `${bytesText(newBytes)} copied, ${fresh.length} of ${missing.length} files`)
+        downloadedBytes += count
+        progress.tell(() => `${bytesText(downloadedBytes)} copied, ${fresh.length} of ${missing.length} files`)
       },
       onFile: async file => {
         fresh.push(file)
         await unfinished.note(file)
       },
     })
+    const files = [...taken, ...fresh].sort((a, b) => (a.path < b.path ? -1 : 1))
+    const arrived = new Set(fresh.map(({ path }) => path))
+    const vanished = missing.map(({ path }) => path).filter(path => !arrived.has(path))
     const manifest: Manifest = {
       version: 1,
       takenAtMs,
@@ -98,18 +76,30 @@ export async function copyNode(
       nodes,
       ...(begun.hasDisklessTopics && { hasDisklessTopics: true }),
       program: version(),
-      files: [...files, ...fresh].sort((a, b) => (a.path < b.path ? -1 : 1)),
+      files,
+      ...(vanished.length > 0 && { vanished }),
     }
-    return { unfinished, manifest, newBytes, downloaded: [...resumed, ...fresh] }
+    await unfinished.removeLeftovers(manifest)
+    const reused = new Map(missing.map(({ path, reusedBytes }) => [path, reusedBytes]))
+    const sharedOf = ({ path, end }: StoredFile) => (unfinished.shared.has(path) ? (reused.get(path) ?? end) : 0)
+    const storedBytes = files.reduce((sum, file) => sum + file.end - sharedOf(file), 0)
+    return { unfinished, manifest, downloadedBytes, storedBytes }
   } finally {
     // End the backup, so that the broker stops keeping files for it.
-    await broker.ask(endBackupApi, 0, { backup: id }).catch(() => {})
+    await broker.ask(endBackupApi, 0, { backup }).catch(() => {})
   }
 }
 
-/** The downloaded files that the broker has in a corrupt state. This blocks the event loop while it reads them. */
-export const damagedFilesOf = ({ unfinished, downloaded }: NodeCopy): string[] =>
-  downloaded.map(({ path }) => path).filter(path => !verdictOf(unfinished.at(path)).sound)
+/**
+ * Finds the new files that the node has in a corrupt state. A segment's two files are checked against each other, so
+ * both are read if one is new. This blocks the event loop, and so waits until all nodes are copied.
+ */
+export function withVerdict(copy: NodeCopy, formats: Formats): PartCopy {
+  const { unfinished, manifest } = copy
+  const paths = manifest.files.map(({ path }) => path)
+  const changed = new Set(paths.filter(path => !unfinished.unchanged.has(path)).map(stemOf))
+  return { ...copy, damaged: paths.filter(path => changed.has(stemOf(path)) && !formats.isSound(unfinished.at(path))) }
+}
 
 async function listFiles(broker: BrokerConnection, backup: number, count: number): Promise<Listed[]> {
   const listed: Listed[] = []
@@ -127,79 +117,87 @@ async function listFiles(broker: BrokerConnection, backup: number, count: number
   return listed
 }
 
-interface KnownDeps {
-  readonly broker: BrokerConnection
-  readonly id: number
-  readonly listed: readonly Listed[]
-  readonly unfinished: BackupInProgress
-  readonly before: Stored | null
-}
-
 /**
  * Reuses files from the previous backup or attempt, and returns the files to download. Immutable files come first,
  * because only those are kept if this attempt is interrupted.
  */
-async function takeKnown(deps: KnownDeps, files: StoredFile[]): Promise<Fetched[]> {
-  const { listed, unfinished, before } = deps
-  const had = new Map(before?.manifest.files.map(file => [file.path, file]))
-  const sourceOf = (path: string) => (unfinished.has.has(path) ? unfinished.at(path) : join(before?.path ?? '', path))
-  const knownOf = (path: string) => unfinished.has.get(path) ?? had.get(path)
-  const same = await sameSegments(deps, knownOf, sourceOf)
+async function takeKnown(deps: NodeCopyDeps, listed: readonly Listed[], unfinished: PartInProgress) {
+  const unchanged = await unchangedFiles(deps, listed, unfinished)
+  // Verifying may take minutes, and the broker abandons a backup that gets no requests for a while.
+  const keepAlive = () => deps.broker.ask(readBackupApi, 0, { backup: deps.begun.backup, wanted: [] }).catch(() => {})
+  using _ = setInterval(keepAlive, awakeMs)
+  const taken: StoredFile[] = []
   const missing: Fetched[] = []
-  let askedMs = performance.now()
   for (const [file, { path, end, bytes }] of listed.entries()) {
-    if (performance.now() - askedMs > awakeMs) {
-      // Send a keep-alive, because the broker abandons a backup that gets no requests for a while.
-      await deps.broker.ask(readBackupApi, 0, { backup: deps.id, wanted: [] })
-      askedMs = performance.now()
-    }
-    const target = unfinished.at(path)
-    const known = knownOf(path)
-    const isSame = end < 0 && known?.isFinal === true && same.has(path.replace(/\.\w+$/, ''))
-    if (known !== undefined && isSame && (await unfinished.reuse(known, before, true))) {
-      files.push(known)
+    deps.signal.throwIfAborted()
+    const known = unfinished.known(path)?.file
+    const isUnchanged = known !== undefined && unchanged.has(path)
+    if (isUnchanged && (await unfinished.takeWhole(known))) {
+      taken.push({ ...known, isFinal: end < 0 })
       continue
     }
-    // Segment and journal files are append-only, so the local version is assumed to be a prefix. The broker verifies
-    // that by checksum.
-    const grows = /\.(log|journal)$/.test(path)
-    const mayBegin = grows && !isSame && known !== undefined && known.end > 0 && (end < 0 || known.end <= end)
-    const isBeginning = mayBegin && (await unfinished.reuse(known, before, false))
+    // The local version of a file that only grows is assumed to be its beginning. The broker verifies that by checksum.
+    const mayBegin =
+      known !== undefined && !isUnchanged && grows(path) && known.end > 0 && (end < 0 || known.end <= end)
+    const isBeginning = mayBegin && (await unfinished.takeBeginning(known))
     if (!isBeginning) await unfinished.clear(path)
-    const begun = isBeginning ? { position: known.end, checksum: known.checksum } : { position: 0, checksum: 0 }
-    missing.push({ path, file, target, bytes: end < 0 ? null : bytes, ...begun, isProven: false })
+    const { end: position, checksum } = isBeginning ? known : { end: 0, checksum: 0 }
+    const target = unfinished.at(path)
+    missing.push({
+      path,
+      file,
+      target,
+      bytes: end < 0 ? null : bytes,
+      position,
+      checksum,
+      reusedBytes: position,
+      isProven: false,
+    })
   }
-  return missing.sort((a, b) => Number(b.bytes === null) - Number(a.bytes === null))
+  return { taken, missing: missing.sort((a, b) => Number(b.bytes === null) - Number(a.bytes === null)) }
 }
 
+const grows = (path: string) => /\.(log|journal)$/.test(path)
+
 /**
- * Returns the paths, without extensions, of the broker's segments that are identical to the backed-up versions. It
- * compares the ends of the seal files. File names are not enough, because a node that was restored from an older backup
- * reuses some names.
+ * Finds the files that are the same at the broker as here. Names and lengths are not enough: a restored node reuses
+ * names, and an open segment may have been truncated and written again. So it compares the ends of seal files, and lets
+ * the broker compare the checksums of the other files.
  */
-async function sameSegments(
-  { broker, id, listed }: KnownDeps,
-  knownOf: (path: string) => StoredFile | undefined,
-  sourceOf: (path: string) => string,
-): Promise<ReadonlySet<string>> {
-  const asked = [...listed.entries()].flatMap(([file, { path, end }]) => {
-    const known = path.endsWith('.seal') && end < 0 ? knownOf(path) : undefined
-    return known === undefined ? [] : [{ file, path, known, position: Math.max(known.end - sealEndBytes, 0) }]
+async function unchangedFiles(deps: NodeCopyDeps, listed: readonly Listed[], unfinished: PartInProgress) {
+  const candidates = [...listed.entries()].flatMap(([file, now]) => {
+    const known = unfinished.known(now.path)
+    return known === null ? [] : [{ file, now, known: known.file, place: known.place, checksum: known.file.checksum }]
   })
-  const same = new Set<string>()
-  for (let at = 0; at < asked.length; ) {
-    const wanted = asked.slice(at, at + tailsMax).map(({ file, position }) => ({ file, position, checksumBefore: -1 }))
-    const { errorCode, refusal, pieces } = await broker.ask(readBackupApi, 0, { backup: id, wanted })
-    if (errorCode !== 0 || pieces.length === 0)
-      throw new SnapshotLostError(refusal ?? 'the broker rejected the request')
-    for (const piece of pieces) {
-      const { path, known, position } = asked[at++] as (typeof asked)[number]
-      if (piece.end !== known.end || piece.bytes === null) continue
-      const own = await readFrom(sourceOf(path), position).catch(() => null)
-      if (own?.equals(flattenRope(piece.bytes)) === true) same.add(path.slice(0, -'.seal'.length))
-    }
+  const unchanged = new Set<string>()
+  const seals = candidates
+    .filter(({ now }) => now.path.endsWith('.seal'))
+    .map(seal => ({ ...seal, position: Math.max(seal.known.end - sealEndBytes, 0), isProven: true }))
+  for await (const [{ known, place, position }, piece] of firstPieces(deps, seals)) {
+    if (piece.end !== known.end || piece.bytes === null) continue
+    const own = await readFrom(place, position).catch(() => null)
+    if (own?.equals(flattenRope(piece.bytes)) !== true) continue
+    unchanged.add(known.path)
+    // The seal file vouches only for the segment file beside it.
+    const log = unfinished.known(`${stemOf(known.path)}.log`)
+    if (log?.file.isFinal === true && stemOf(log.place) === stemOf(place)) unchanged.add(log.file.path)
   }
-  return same
+  const others = candidates
+    .filter(({ now }) => grows(now.path) && !unchanged.has(now.path))
+    .filter(({ now, known }) => now.bytes === known.bytes && (now.end < 0 ? now.bytes : now.end) === known.end)
+    .map(other => ({ ...other, position: other.known.end, isProven: false }))
+  for await (const [{ known }, piece] of firstPieces(deps, others))
+    if (piece.position === known.end && piece.end === known.end) unchanged.add(known.path)
+  return unchanged
+}
+
+async function* firstPieces<T extends Parameters<typeof readPieces>[2][number]>(
+  { broker, begun }: NodeCopyDeps,
+  asked: readonly T[],
+) {
+  for (let at = 0; at < asked.length; )
+    for (const piece of await readPieces(broker, begun.backup, asked.slice(at, at + askedMax)))
+      yield [asked[at++] as T, piece] as const
 }
 
 async function readFrom(path: string, position: number): Promise<Buffer> {

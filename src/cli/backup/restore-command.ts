@@ -4,9 +4,10 @@ import { outputOption, verb } from '../terminal/options.ts'
 import { wholeNumber } from '../terminal/values.ts'
 
 const help = `
-DIR is one backup, or a directory of backups, in which case the newest is used. Every file is verified.
+DIR is one backup, or a directory of backups, in which case the newest sound one is used. Every file is verified.
+If the directory has several clusters, or backups that differ in their nodes, the command asks for a name.
 Give --data-dir for the backup of a data directory, and --store for that of an object store.
-Of a set from tidelog backup --all-nodes, --node-id restores one node's part. In a directory, it uses the newest complete set.
+Of a set, --node-id restores one node's part.
 No broker is needed; start one afterwards. Records written after the backup are not restored.`
 
 export function define(program: Command): void {

@@ -4,7 +4,6 @@
  */
 import * as fs from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { crc32c } from '../../base/crc32c.ts'
 import { exitCodes } from '../../base/errors.ts'
 import { loadIdentity, ofOlderState, saveIdentity } from '../../cluster/identity.ts'
 import { isDesktopFile } from '../../platform/disk/desktop-files.ts'
@@ -12,22 +11,26 @@ import { nodeDisk } from '../../platform/disk/disk.ts'
 import { open, rm } from '../../platform/disk/held-files.ts'
 import { makeDataDir } from '../../server/data-dir/data-dir.ts'
 import { lockDataDir } from '../../server/data-dir/lock.ts'
+import { BackupChecks } from '../backup-folder/checks.ts'
+import { chooseBackup } from '../backup-folder/choose.ts'
 import {
+  bytesOf,
   disklessNote,
   isBackupPath,
   isIntact,
-  type Stored,
+  type Part,
   type StoredFile,
   syncFolders,
-} from '../backup-folder/folder.ts'
+} from '../backup-folder/part.ts'
+import { nodeFormats } from '../inspect/backup-set.ts'
 import { CliError } from '../terminal/failure.ts'
+import { withFolder } from '../terminal/file-errors.ts'
 import type { OutputFlags } from '../terminal/options.ts'
 import { bytesText, counted, note, show, tableOf } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
-import { chooseBackup } from './choose.ts'
 import { restoreStore, tablesNote, volumesNote } from './store-backup.ts'
 
-const pieceBytes = 4 << 20
+const zeros = Buffer.alloc(4 << 20)
 /** Entries that a directory may contain and still count as empty. */
 const ignoredNames: ReadonlySet<string> = new Set(['.lock', 'lock', 'lost+found'])
 
@@ -42,7 +45,13 @@ export async function restore(folder: string, flags: RestoreFlags): Promise<void
   const { dataDir, store } = flags
   if ((dataDir === undefined) === (store === undefined))
     throw new CliError(exitCodes.usage, 'give either --data-dir DIR or --store URL')
-  const { path, manifest } = await chooseBackup(folder, flags.nodeId)
+  const { path, manifest } = await chooseBackup(folder, {
+    nodeId: flags.nodeId,
+    isIntoStore: store !== undefined,
+    nowMs: Date.now(),
+    checks: new BackupChecks(nodeFormats),
+    note,
+  })
   if ((manifest.store === undefined) !== (store === undefined)) {
     const wanted = store === undefined ? 'an object store: give --store URL' : 'a data directory: give --data-dir DIR'
     throw new CliError(exitCodes.usage, `${path} is the backup of ${wanted}`)
@@ -66,7 +75,9 @@ export async function restore(folder: string, flags: RestoreFlags): Promise<void
         exitCodes.runtime,
         `${target} is not empty (${found[0]}); a backup can be restored only into an empty directory`,
       )
-    await putBack(path, target, manifest.files)
+    await putBack(path, target, manifest.files).catch(error => {
+      throw withFolder(error, target)
+    })
   } finally {
     await lock.release()
   }
@@ -80,7 +91,7 @@ export async function restore(folder: string, flags: RestoreFlags): Promise<void
   )
 }
 
-async function intoStore(backup: Stored, url: string, flags: OutputFlags): Promise<void> {
+async function intoStore(backup: Part, url: string, flags: OutputFlags): Promise<void> {
   await restoreStore(backup, url)
   await tell(backup, 'store', url, flags)
   const { isStateless, lacksVolumes, lacksTables } = backup.manifest.store ?? {}
@@ -93,8 +104,8 @@ async function intoStore(backup: Stored, url: string, flags: OutputFlags): Promi
   )
 }
 
-function tell({ path, manifest }: Stored, field: 'dataDir' | 'store', target: string, flags: OutputFlags) {
-  const bytes = manifest.files.reduce((sum, file) => sum + file.end, 0)
+function tell({ path, manifest }: Part, field: 'dataDir' | 'store', target: string, flags: OutputFlags) {
+  const bytes = bytesOf(manifest)
   const row = { [field]: target, backup: path, files: manifest.files.length, bytes }
   return show(flags.output, {
     data: { ...row, takenAtMs: manifest.takenAtMs },
@@ -156,27 +167,12 @@ async function putBack(from: string, target: string, files: readonly StoredFile[
  * Copies a file and verifies its checksum. Journal files are written at their full length, because the broker
  * overwrites them in place and expects the space to be allocated.
  */
-async function copyChecked(from: string, to: string, { path, bytes, end, checksum }: StoredFile): Promise<void> {
-  if (!isBackupPath(path)) throw new CliError(exitCodes.runtime, `the backup lists an invalid file: ${path}`)
-  const source = await open(from, 'r').catch(() => {
-    throw damaged(from)
-  })
-  const target = await open(to, 'wx', 0o644)
-  const piece = Buffer.allocUnsafe(Math.max(Math.min(pieceBytes, bytes), 1))
-  let sum = 0
-  try {
-    for (let at = 0; at < bytes; ) {
-      const { bytesRead } = await source.read(piece, 0, Math.min(piece.length, bytes - at), at)
-      if (bytesRead === 0) throw damaged(from)
-      sum = crc32c(piece.subarray(0, Math.max(Math.min(bytesRead, end - at), 0)), sum)
-      for (let done = 0; done < bytesRead; )
-        done += (await target.write(piece, done, bytesRead - done, at + done)).bytesWritten
-      at += bytesRead
-    }
-    if (sum !== checksum) throw damaged(from)
-    await target.sync()
-  } finally {
-    await source.close()
-    await target.close()
-  }
+async function copyChecked(from: string, to: string, file: StoredFile): Promise<void> {
+  if (!isBackupPath(file.path)) throw new CliError(exitCodes.runtime, `the backup lists an invalid file: ${file.path}`)
+  await using target = await open(to, 'wx', 0o644)
+  if (!(await isIntact(from, file, piece => target.writeFile(piece)))) throw damaged(from)
+  // No checksum covers the backup's own zeros.
+  for (let at = file.end; at < file.bytes; at += zeros.length)
+    await target.writeFile(zeros.subarray(0, file.bytes - at))
+  await target.sync()
 }

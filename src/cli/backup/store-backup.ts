@@ -5,6 +5,7 @@ import { forEachConcurrently } from '../../base/concurrently.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
 import { emptyRope, ropeOf } from '../../base/rope.ts'
+import { lastRestoreMs } from '../../cluster/broker-configs.ts'
 import { noDisk } from '../../cluster/peer-records.ts'
 import { findCluster } from '../../engine/stateless/store.ts'
 import { type ObjectEntry, type ObjectStore, pagesOf } from '../../io/object-store.ts'
@@ -12,15 +13,9 @@ import { claimKey, isClusterKey, isRecordsKey, parseMetadataKey } from '../../ob
 import { copyPointInTime } from '../../objects/point-in-time.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { open } from '../../platform/disk/held-files.ts'
-import {
-  BackupInProgress,
-  backupsIn,
-  type FinishedBackup,
-  findBackup,
-  type Manifest,
-  type Stored,
-  type StoredFile,
-} from '../backup-folder/folder.ts'
+import { historyOfStore } from '../backup-folder/checks.ts'
+import type { Manifest, Part, StoredFile } from '../backup-folder/part.ts'
+import type { Copied, OpenPart, Subject } from '../backup-folder/take.ts'
 import { withStore } from '../client/object-store.ts'
 import { CliError } from '../terminal/failure.ts'
 import { bytesText, counted } from '../terminal/output.ts'
@@ -41,37 +36,35 @@ export const volumesNote =
 export const tablesNote =
   "Iceberg tables are not in this backup. In a restored cluster, a table begins again with the records that its topic still has; to keep older rows, copy the store's folder tables/ too (docs/tables.md)"
 
-/** Backs up an object store. `cluster` may be null if the store has only one cluster. */
-export function backUpStore(
-  folder: string,
+/** `cluster` may be null if the store has only one cluster. */
+export function copyStore(
+  openPart: OpenPart,
   url: string,
   cluster: string | null,
   signal: AbortSignal,
-): Promise<FinishedBackup> {
+): Promise<Copied> {
   return withStore(url, true, signal, async store => {
     const clusterId = await findCluster(store, cluster, null).catch(error => {
       if (!(error instanceof TidelogError && error.code === 'CONFIG')) throw error
       throw new CliError(exitCodes.config, error.message.replaceAll('--restore', '--cluster'))
     })
     if (clusterId === null) throw new CliError(exitCodes.notFound, `${url} has no cluster; correct --store`)
-    const unfinished = await BackupInProgress.open(folder)
-    const before = (await backupsIn(folder)).length === 0 ? null : await findBackup(folder)
-    const had = new Map(before?.manifest.files.map(file => [file.path, file]))
+    const subject: Subject = { clusterId, scope: 'store', isSet: false }
+    const unfinished = await openPart(subject, -1)
     const files = new Map<string, StoredFile>()
     using progress = new ProgressLine()
-    let newBytes = 0
+    let downloadedBytes = 0
     const copy = async (entry: ObjectEntry) => {
       signal.throwIfAborted()
       const path = objectsFolder + entry.key
       // Compare size and modification time, not just the key: two clusters restored from the same backup produce the
       // same keys.
-      const isSame = (file?: StoredFile) => file?.bytes === entry.size && file.changedMs === entry.changedMs
-      let file = [unfinished.has.get(path), had.get(path)].find(isSame)
-      if (file === undefined || !(await unfinished.reuse(file, before, true))) {
+      let file = unfinished.known(path)?.file
+      if (file?.bytes !== entry.size || file.changedMs !== entry.changedMs || !(await unfinished.takeWhole(file))) {
         await unfinished.clear(path)
         file = await download(store, entry, path, unfinished.at(path))
-        newBytes += entry.size
-        progress.tell(() => `${bytesText(newBytes)} copied, ${counted(files.size, 'object')}`)
+        downloadedBytes += entry.size
+        progress.tell(() => `${bytesText(downloadedBytes)} copied, ${counted(files.size, 'object')}`)
         await unfinished.note(file)
       }
       files.set(entry.key, file)
@@ -96,7 +89,17 @@ export function backUpStore(
       program: version(),
       files: keys.toSorted().map(key => files.get(key) as StoredFile),
     }
-    return { path: await unfinished.finish(manifest), manifest, newBytes, damaged: missing }
+    await unfinished.removeLeftovers(manifest)
+    const storedBytes = manifest.files.reduce((sum, { path, end }) => sum + (unfinished.shared.has(path) ? 0 : end), 0)
+    const damaged = missing.map(key => objectsFolder + key)
+    const lacking = `${counted(missing.length, 'object')} that the object store has lost: ${missing.slice(0, 5).join(', ')}`
+    return {
+      subject,
+      copies: [{ unfinished, manifest, downloadedBytes, storedBytes, damaged }],
+      problems: missing.length > 0 ? [`the backup lacks ${lacking}; earlier backups are kept, and may have them`] : [],
+      lost: [],
+      history: historyOfStore(lastRestoreMs(metadata)),
+    }
   })
 }
 
@@ -121,7 +124,7 @@ async function download(store: ObjectStore, entry: ObjectEntry, path: string, to
  * first and the metadata snapshot last. So no node starts on a half-filled store or founds a new cluster there. The
  * claim also makes nodes discard the data directories that they still have.
  */
-export function restoreStore({ path, manifest }: Stored, url: string): Promise<void> {
+export function restoreStore({ path, manifest }: Part, url: string): Promise<void> {
   return withStore(url, false, new AbortController().signal, async store => {
     const keyOf = (file: StoredFile) => file.path.slice(objectsFolder.length)
     const invalid = manifest.files.find(file => !/^objects(?:\/[\w-][\w.-]*)+$/.test(file.path))

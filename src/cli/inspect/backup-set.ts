@@ -1,23 +1,26 @@
-/** `tidelog inspect --check` of a backup set: whether it is complete. */
+/** `tidelog inspect --check` of backups: whether a set is complete, and a part has the files of its manifest. */
 import { join } from 'node:path'
 import { pagesOf } from '../../io/object-store.ts'
 import { partitionObjectKey } from '../../objects/keys.ts'
-import { disklessNote, isBackupPath, isIntact, type Stored } from '../backup-folder/folder.ts'
-import { type Coverage, coverageOf, problemsOf, segmentsText } from '../backup-folder/set-coverage.ts'
-import { partName, partOf, readSet } from '../backup-folder/set-folder.ts'
+import type { Formats } from '../backup-folder/checks.ts'
+import { type Coverage, coverageOf, problemsOf, segmentsText } from '../backup-folder/coverage.ts'
+import { partName, partOf, readBackup } from '../backup-folder/folder.ts'
+import { disklessNote, isBackupPath, isIntact, type Part, readPart, type StoredFile } from '../backup-folder/part.ts'
 import { withStore } from '../client/object-store.ts'
 import { counted } from '../terminal/output.ts'
 import { type Verdict, verdictOf } from './verdict.ts'
 
 export const setFormat = 'backup set'
 
+export const nodeFormats: Formats = { isSound: path => verdictOf(path).sound, coverageOf }
+
 /** Returns the verdicts of the files that have a problem, and last that of the set. */
 export async function verdictsOfSet(path: string, storeUrl: string | undefined): Promise<Verdict[]> {
-  const set = await readSet(path).catch(error => (error as Error).message)
+  const set = await readBackup(path).catch(error => (error as Error).message)
   if (typeof set === 'string') return [verdictOfSet(path, 0, [set], [])]
-  const parts: Stored[] = []
+  const parts: Part[] = []
   const problems: string[] = []
-  for (const { nodeId } of set.manifest.parts) {
+  for (const { nodeId } of set.parts) {
     const part = await partOf(set, nodeId)
     if (part === null) problems.push(`${partName(nodeId)} has no readable backup.json of this node`)
     else parts.push(part)
@@ -25,7 +28,7 @@ export async function verdictsOfSet(path: string, storeUrl: string | undefined):
   const unsound: Verdict[] = []
   for (const part of parts) for await (const verdict of unsoundFiles(part)) unsound.push(verdict)
   if (unsound.length > 0) problems.push(`it has ${counted(unsound.length, 'missing or corrupt file')}`)
-  const coverage = await coverageOf(parts)
+  const coverage = await coverageOf(parts, true)
   problems.push(...problemsOf(coverage), ...(await problemsInStore(coverage, storeUrl)))
   const inStore = coverage.store?.segments.length ?? 0
   const notes = [
@@ -42,17 +45,34 @@ function verdictOfSet(file: string, entries: number, messages: readonly string[]
 }
 
 /** The manifest's checksum finds damage since the backup, and the file's own checksums find what the node had. */
-async function* unsoundFiles({ path, manifest }: Stored): AsyncGenerator<Verdict> {
-  for (const stored of manifest.files) {
-    const file = join(path, stored.path)
-    if (isBackupPath(stored.path) && (await isIntact(file, stored))) {
-      const verdict = verdictOf(file)
-      if (!verdict.sound) yield verdict
-    } else {
-      const problems = [{ position: null, message: 'it is missing, or does not match its checksum in backup.json' }]
-      yield { file, format: 'unknown', sound: false, entries: 0, problems, notes: [] }
-    }
+async function* unsoundFiles(part: Part): AsyncGenerator<Verdict> {
+  for (const stored of part.manifest.files) {
+    const verdict = (await changeOf(part, stored)) ?? verdictOf(join(part.path, stored.path))
+    if (!verdict.sound) yield verdict
   }
+}
+
+/** What the files of a single backup cannot show themselves: that one has changed or is missing, or a segment is. */
+export async function verdictsOfManifest(path: string): Promise<Verdict[]> {
+  const part = await readPart(path).catch(error => (error as Error).message)
+  if (typeof part === 'string') return [failed(path, part)]
+  if (part.manifest.store !== undefined) return []
+  const verdicts = problemsOf(await coverageOf([part], part.manifest.nodes === 1)).map(problem => failed(path, problem))
+  for (const stored of part.manifest.files) {
+    const change = await changeOf(part, stored)
+    if (change !== null) verdicts.push(change)
+  }
+  return verdicts
+}
+
+async function changeOf({ path }: Part, stored: StoredFile): Promise<Verdict | null> {
+  const file = join(path, stored.path)
+  if (isBackupPath(stored.path) && (await isIntact(file, stored))) return null
+  return failed(file, 'it is missing, or does not match its checksum in backup.json')
+}
+
+function failed(file: string, message: string): Verdict {
+  return { file, format: 'unknown', sound: false, entries: 0, problems: [{ position: null, message }], notes: [] }
 }
 
 /** Lists the store, because the cluster may have deleted objects since the backup. */

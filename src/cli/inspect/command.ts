@@ -8,7 +8,7 @@ The command reads the files of a data directory (journal/*.journal, topics/*/*.l
 identity) and Kafka's own .log files. It needs no broker, never writes, and is safe on files that are being written.
 If a file is corrupt, the exit code is 1 and each corrupt position is printed on standard error.
 
-Of a set from tidelog backup --all-nodes, --check says whether it is complete: it has every node, every file verifies, and
+Of a set from tidelog backup, --check says whether it is complete: it has every node, every file verifies, and
 each segment is in a node's part or in the object store. It lists that store with the credentials in its own environment.`
 
 export function define(program: Command): void {

@@ -1,13 +1,14 @@
 /** `tidelog inspect`: reads each file from start to end, and either prints or only verifies it. */
 import { readdirSync, statSync } from 'node:fs'
-import { basename, join, sep } from 'node:path'
+import { basename, dirname, join, sep } from 'node:path'
 import { exitCodes } from '../../base/errors.ts'
-import { isSetFolder, isSetName } from '../backup-folder/set-folder.ts'
+import { isSetFolder, isSetName } from '../backup-folder/folder.ts'
+import { manifestName } from '../backup-folder/part.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { OutputFlags } from '../terminal/options.ts'
 import { counted, note, show, tableOf } from '../terminal/output.ts'
 import { say } from '../terminal/say.ts'
-import { setFormat, verdictsOfSet } from './backup-set.ts'
+import { setFormat, verdictsOfManifest, verdictsOfSet } from './backup-set.ts'
 import { detect, isKnownName } from './detect.ts'
 import { report } from './report.ts'
 import { InspectedFile } from './source.ts'
@@ -80,8 +81,12 @@ async function verdictsAt(path: string, store: string | undefined): Promise<read
   if (isSetFolder(path)) return verdictsOfSet(path, store)
   const entries = readdirSync(path, { recursive: true, encoding: 'utf8' }).sort()
   const sets = entries.filter(each => isSetName(basename(each)))
-  const files = entries.filter(each => isKnownName(basename(each)) && !sets.some(set => each.startsWith(set + sep)))
+  const others = entries.filter(each => !sets.some(set => each.startsWith(set + sep)))
+  const files = others.filter(each => isKnownName(basename(each)))
   const verdicts = files.flatMap(each => verdictIfThere(join(path, each)) ?? [])
+  const unsound = new Set(verdicts.filter(({ sound }) => !sound).map(({ file }) => file))
+  for (const manifest of others.filter(each => basename(each) === manifestName))
+    verdicts.push(...(await verdictsOfManifest(join(path, dirname(manifest)))).filter(({ file }) => !unsound.has(file)))
   for (const set of sets) verdicts.push(...(await verdictsOfSet(join(path, set), store)))
   if (files.length + sets.length > 0) return verdicts
   throw new CliError(exitCodes.runtime, `${path} has no file that can be checked; name a data directory, or a file`)

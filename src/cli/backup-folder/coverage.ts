@@ -1,11 +1,13 @@
-/** Compares the parts of a set with the newest metadata among them: which nodes and which segments do they lack? */
+/** Compares the parts of a backup with the newest metadata among them: which nodes and which segments do they lack? */
 import { systemCode, TidelogError } from '../../base/errors.ts'
 import { isDiskless, isGivenUp, isRewritten, isUploaded, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { lastRestoreMs } from '../../cluster/broker-configs.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { metadataAtStart } from '../../engine/recovery/metadata-at-start.ts'
+import { folderOfPartition, segmentPath } from '../../log/disk/paths.ts'
 import { counted } from '../terminal/output.ts'
-import type { Stored } from './folder.ts'
-import { type PartContents, readPart } from './part-contents.ts'
+import type { Part } from './part.ts'
+import { contentsOf, type PartContents } from './part-contents.ts'
 
 export interface NamedSegment {
   readonly partition: PartitionId
@@ -14,7 +16,18 @@ export interface NamedSegment {
   readonly segment: Segment
 }
 
+/** How far the cluster's metadata had got. Two of these show whether the cluster was restored in between. */
+export interface History {
+  /** 0 if the metadata records no restore. */
+  readonly restoredAtMs: number
+  readonly nextSegmentId: number
+  /** The index of the Raft log's last entry. */
+  readonly index: number
+}
+
 export interface Coverage {
+  /** Null if no part can be read. */
+  readonly history: History | null
   readonly unreadable: readonly string[]
   readonly missingNodes: readonly number[]
   readonly missingSegments: readonly NamedSegment[]
@@ -28,13 +41,14 @@ export interface Coverage {
 
 const namedMax = 10
 
-export async function coverageOf(parts: readonly Stored[]): Promise<Coverage> {
+/** A backup that is not of the whole cluster needs only the segments of which its node has a complete replica. */
+export async function coverageOf(parts: readonly Part[], isOfCluster: boolean): Promise<Coverage> {
   const unreadable: string[] = []
   const read: Omit<PartContents, 'log'>[] = []
   let newest: PartContents | null = null
   for (const part of parts) {
     try {
-      const contents = await readPart(part)
+      const contents = await contentsOf(part)
       const { log, ...rest } = contents
       read.push(rest)
       if (newest === null || isNewer(log, newest.log)) newest = contents
@@ -45,24 +59,31 @@ export async function coverageOf(parts: readonly Stored[]): Promise<Coverage> {
       unreadable.push(`the part of node ${part.manifest.nodeId} cannot be read: ${fact}`)
     }
   }
-  if (newest === null) return { unreadable, missingNodes: [], missingSegments: [], store: null }
+  if (newest === null) return { history: null, unreadable, missingNodes: [], missingSegments: [], store: null }
   // A restored cluster commits the whole log of the node that it elects.
   const metadata = metadataAtStart(newest.log, [])
   const present = new Set(parts.map(({ manifest }) => manifest.nodeId))
   const missingNodes = [...metadata.nodes].flatMap(([id, { state }]) => (state === 'lost' || present.has(id) ? [] : id))
-  const absent = neededSegments(metadata).filter(({ segment }) => !read.some(part => hasSegment(part, segment)))
+  const absent = neededSegments(metadata)
+    .filter(({ segment }) => isOfCluster || segment.complete?.some(nodeId => present.has(nodeId)))
+    .filter(({ segment }) => !read.some(part => hasSegment(part, segment)))
   const { uploaded = [], missing = [] } = Object.groupBy(absent, ({ segment }) =>
     isUploaded(segment) ? 'uploaded' : 'missing',
   )
   return {
+    history: {
+      restoredAtMs: lastRestoreMs(metadata),
+      nextSegmentId: metadata.nextSegmentId,
+      index: lastOf(newest.log).index,
+    },
     unreadable,
-    missingNodes: missingNodes.sort((a, b) => a - b),
+    missingNodes: isOfCluster ? missingNodes.sort((a, b) => a - b) : [],
     missingSegments: missing,
     store: { url: metadata.storeUrl, clusterId: newest.identity.clusterId, segments: uploaded },
   }
 }
 
-/** One sentence for each thing that the set lacks. `reasons` says why a node was not backed up. */
+/** One sentence for each thing that the backup lacks. `reasons` says why a node was not backed up. */
 export function problemsOf(coverage: Coverage, reasons: ReadonlyMap<number, string> = new Map()): string[] {
   const nodes = coverage.missingNodes.map(id => `node ${id} is missing${reasons.has(id) ? `: ${reasons.get(id)}` : ''}`)
   return [...nodes, ...coverage.unreadable, ...segmentsText('no part has', coverage.missingSegments)]
@@ -79,10 +100,15 @@ export function segmentsText(lacks: string, segments: readonly NamedSegment[]): 
 
 /** Raft's order of logs: by the term of the last entry, and then by its index. */
 function isNewer(log: PartContents['log'], other: PartContents['log']): boolean {
-  const lastOf = ({ entries, snapshot }: PartContents['log']) => entries.at(-1) ?? snapshot ?? { term: 0, index: 0 }
-  const [one, two] = [lastOf(log), lastOf(other)]
+  const one = lastOf(log)
+  const two = lastOf(other)
   return (one.term - two.term || one.index - two.index) > 0
 }
+
+const lastOf = ({ entries, snapshot }: PartContents['log']) => entries.at(-1) ?? snapshot ?? { term: 0, index: 0 }
+
+export const fileOf = ({ partition, segment }: NamedSegment): string =>
+  `${segmentPath(folderOfPartition(partition.topicId, partition.index), segment)}.log`
 
 /** Leaves out segments without records to restore, and those of diskless topics, which no node's backup has. */
 function neededSegments(metadata: Metadata): NamedSegment[] {
