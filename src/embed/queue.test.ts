@@ -272,7 +272,12 @@ for (const way of ['in the program', 'over HTTP']) {
     })
 
     it('does not lose a job whose handler asks for a delay that is refused', async () => {
-      await using queue = await open('too-long', { attempts: 2, backoffMs: 0, keepUnfinished: false, onError: () => {} })
+      await using queue = await open('too-long', {
+        attempts: 2,
+        backoffMs: 0,
+        keepUnfinished: false,
+        onError: () => {},
+      })
       await queue.add({ value: 1 })
       const worker = queue.work(job => void (job.attempt === 1 ? job.release({ delayMs: 9e9 }) : worker.stop()))
       await worker.done

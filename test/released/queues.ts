@@ -7,7 +7,14 @@ import { eventually } from '../support/waiting.ts'
 /** Longer than a recording or a test takes. */
 export const delayMs = 3_600_000
 const waitMs = 60_000
-const settings = { partitions: 1, attempts: 3, backoffMs: 0, lockMs: delayMs, order: 'key', deadLetters: 'dlq.mail' } as const
+const settings = {
+  partitions: 1,
+  attempts: 3,
+  backoffMs: 0,
+  lockMs: delayMs,
+  order: 'key',
+  deadLetters: 'dlq.mail',
+} as const
 
 /** What became of the release's lock. From release 198ae79 on, a leader that stops gracefully hands its locks over. */
 type Lock = 'lost' | 'kept' | 'either'
