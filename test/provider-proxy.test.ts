@@ -75,6 +75,8 @@ async function logIn(t: TestContext, onTunnel: OnTunnel, environment: Record<str
   const log = pino({ level: 'warn' }, { write: line => warnings.push(JSON.parse(line).msg) })
   const { tokens, singleSignOn } = brokerConfigs({
     'sasl.oauthbearer.jwks.endpoint.url': `${issuer}/keys`,
+    'sasl.oauthbearer.allow.unverified.audience': 'true',
+    'sasl.oauthbearer.allow.unverified.issuer': 'true',
     'tidelog.sso.issuer': issuer,
     'tidelog.sso.client.id': 'console',
     'tidelog.sso.console.url': 'http://localhost/',

@@ -195,7 +195,7 @@ export function parseBrokerConfigs(entries: Iterable<readonly [name: string, val
   const { groupMinSessionTimeoutMs: min, groupMaxSessionTimeoutMs: max } = value.settings
   if (min > max)
     errors.push(`group.min.session.timeout.ms (${min}) is more than group.max.session.timeout.ms (${max}).`)
-  errors.push(...tokenConfigErrors(given))
+  errors.push(...tokenConfigErrors(given, value.settings.tokens))
   // Refuse less than a day, because a value meant as days or seconds would erase the audit trail.
   if (value.settings.auditRetentionMs >= 0 && value.settings.auditRetentionMs < dayMs)
     errors.push(`tidelog.audit.retention.ms is in milliseconds, and must be at least ${dayMs} (one day), or -1.`)

@@ -93,13 +93,13 @@ export const securityConfigTable = [
   {
     name: 'sasl.oauthbearer.allow.unverified.audience',
     type: 'boolean',
-    default: 'true',
+    default: 'false',
     doc: 'Whether a broker with keys for tokens starts without sasl.oauthbearer.expected.audience.',
   },
   {
     name: 'sasl.oauthbearer.allow.unverified.issuer',
     type: 'boolean',
-    default: 'true',
+    default: 'false',
     doc: 'Whether a broker with keys for tokens starts without sasl.oauthbearer.expected.issuer.',
   },
   {
@@ -113,13 +113,13 @@ export const securityConfigTable = [
     name: 'sasl.oauthbearer.expected.audience',
     type: 'list',
     default: '',
-    doc: 'The accepted audiences of tokens; empty accepts any.',
+    doc: 'The accepted audiences of tokens. OAUTHBEARER needs it.',
   },
   {
     name: 'sasl.oauthbearer.expected.issuer',
     type: 'string',
     default: '',
-    doc: 'The required issuer of tokens; empty accepts any issuer whose key is in the key set.',
+    doc: 'The required issuer of tokens. OAUTHBEARER needs it.',
   },
   {
     name: 'sasl.oauthbearer.jwks.endpoint.url',

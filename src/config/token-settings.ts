@@ -57,18 +57,20 @@ const shared = (text: Text) => ({
   groupsSeparator: text('tidelog.groups.separator') as ClaimRules['groupsSeparator'],
 })
 
-/** One sentence for each config that would have no effect, because another is missing. */
-export function tokenConfigErrors(given: ReadonlyMap<string, string>): string[] {
-  return [...unverifiedClaims(given), ...missingConfigs(given)]
+/** One sentence for each config that is missing beside another. */
+export function tokenConfigErrors(given: ReadonlyMap<string, string>, tokens: TokenSettings | null): string[] {
+  return [...unverifiedClaims(given, tokens), ...missingConfigs(given)]
 }
 
-function unverifiedClaims(given: ReadonlyMap<string, string>): string[] {
-  if (!given.get('sasl.oauthbearer.jwks.endpoint.url')) return []
-  return ['audience', 'issuer'].flatMap(claim => {
-    const [allowed, expected] = [`sasl.oauthbearer.allow.unverified.${claim}`, `sasl.oauthbearer.expected.${claim}`]
-    return given.get(allowed)?.toLowerCase() === 'false' && !given.get(expected)
-      ? `${allowed}=false needs ${expected}.`
-      : []
+/** A provider signs the tokens of all its applications, and often of all its customers, with the same keys. */
+function unverifiedClaims(given: ReadonlyMap<string, string>, tokens: TokenSettings | null): string[] {
+  if (tokens === null) return []
+  const isExpected = { audience: tokens.audience.length > 0, issuer: tokens.issuer !== null }
+  return (['audience', 'issuer'] as const).flatMap(claim => {
+    const allowed = `sasl.oauthbearer.allow.unverified.${claim}`
+    if (isExpected[claim] || given.get(allowed)?.toLowerCase() === 'true') return []
+    const line = `sasl.oauthbearer.expected.${claim}=${claim.toUpperCase()}`
+    return `Tokens of any ${claim} would be accepted: add ${line}, with the ${claim.slice(0, 3)} claim of your clients' tokens, or ${allowed}=true.`
   })
 }
 

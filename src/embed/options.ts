@@ -107,6 +107,9 @@ const embeddedConfigs: Readonly<Record<string, string>> = {
   'tidelog.fetch.wait.max.ms': '250',
   // Each partition slows the start a little, and one program has few groups.
   'offsets.topic.num.partitions': '1',
+  // A test signs its own tokens, and the broker listens only on loopback.
+  'sasl.oauthbearer.allow.unverified.audience': 'true',
+  'sasl.oauthbearer.allow.unverified.issuer': 'true',
 }
 /**
  * Config defaults for a stateless embedded broker. It uploads after only 5 ms, because its object store is a temporary

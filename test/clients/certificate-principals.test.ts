@@ -52,6 +52,8 @@ describe('client certificate authentication', () => {
         'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
         'super.users': 'User:emailAddress=a@b,CN=admin',
         'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(await saved('keys.json', issuer.keySet)).href,
+        'sasl.oauthbearer.allow.unverified.audience': 'true',
+        'sasl.oauthbearer.allow.unverified.issuer': 'true',
       },
       textPort: 0,
       httpPort: 0,

@@ -35,6 +35,7 @@ const broker = cleanups.use(
     env: { TIDELOG_FIRST_USER: 'admin:low-water' },
     set: {
       'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(saved('keys.json', issuer.keySet)).href,
+      'sasl.oauthbearer.allow.unverified.issuer': 'true',
       'sasl.oauthbearer.expected.audience': 'tidelog',
       'super.users': 'User:admin;User:renamed',
       'connections.max.reauth.ms': sessionMs,

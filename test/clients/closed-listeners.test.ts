@@ -107,6 +107,7 @@ async function start(name: string, { set, hasUser, hasTokens, member }: Way) {
     : ['--cluster-secret-file', file('secret')]
   const tokens = {
     'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(file('keys.json')).href,
+    'sasl.oauthbearer.allow.unverified.issuer': 'true',
     'sasl.oauthbearer.expected.audience': 'tidelog',
   }
   const tidelog = await Tidelog.start({

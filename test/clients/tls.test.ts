@@ -175,6 +175,11 @@ describe('TLS', () => {
 
   it('refuses to start with invalid certificate or key settings, and names the cause', async () => {
     const other = await authority.files('unrelated')
+    const keysAt = (path: string) =>
+      [`jwks.endpoint.url=file://${path}`, 'expected.audience=a', 'expected.issuer=b'].flatMap(line => [
+        '--set',
+        `sasl.oauthbearer.${line}`,
+      ])
     const refusals: [string[], RegExp][] = [
       [['--tls-cert', node.certFile], /no key for it; add --tls-key/],
       [['--tls-cert', node.certFile, '--tls-key', other.keyFile], /the key in .*unrelated\.key does not belong to/],
@@ -182,8 +187,8 @@ describe('TLS', () => {
       [['--tls-cert', '/nowhere', '--tls-key', node.keyFile], /\/nowhere cannot be read/],
       [[...tlsFlags(node), '--set', 'ssl.client.auth=required'], /give their CA with --tls-ca FILE/],
       [['--set', 'ssl.keystore.type=JKS'], /is 'JKS', but only PEM is supported/],
-      [['--set', 'sasl.oauthbearer.jwks.endpoint.url=file:///nowhere'], /the file \/nowhere cannot be read/],
-      [['--set', `sasl.oauthbearer.jwks.endpoint.url=file://${node.certFile}`], /holds no keys; it must be a JWK set/],
+      [keysAt('/nowhere'), /the file \/nowhere cannot be read/],
+      [keysAt(node.certFile), /holds no keys; it must be a JWK set/],
     ]
     for (const [flags, message] of refusals) {
       const { code, stderr } = await runTidelog(['start', '--data-dir', dir.path, ...flags])

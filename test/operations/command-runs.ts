@@ -115,6 +115,7 @@ export const tidelogOf =
       set: {
         ...configs,
         'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(join(dir, 'keys.json')).href,
+        'sasl.oauthbearer.allow.unverified.issuer': 'true',
         'sasl.oauthbearer.expected.audience': 'tidelog',
       },
     })

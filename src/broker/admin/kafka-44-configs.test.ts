@@ -58,12 +58,15 @@ test('the prefix of dead letter topics can be changed while the broker runs', as
   assert.equal(groupConfigOf(deps, 'g').share.deadLetters?.requiredPrefix, 'dead.')
 })
 
-test('sasl.oauthbearer.allow.unverified.audience=false requires an expected audience', () => {
-  const keys = ['sasl.oauthbearer.jwks.endpoint.url', 'file:///keys'] as const
-  const strict = ['sasl.oauthbearer.allow.unverified.audience', 'false'] as const
-  const given = [[keys], [keys, strict], [keys, strict, ['sasl.oauthbearer.expected.audience', 'a']]] as const
-  assert.deepEqual(
-    given.map(configs => parseBrokerConfigs(configs).ok),
-    [true, false, true],
-  )
+test('keys for tokens need an expected audience and issuer, unless the allow.unverified configs say otherwise', () => {
+  const errorsOf = (configs: Record<string, string>) => {
+    const all = Object.entries({ 'jwks.endpoint.url': 'file:///keys', ...configs })
+    const parsed = parseBrokerConfigs(all.map(([name, value]) => [`sasl.oauthbearer.${name}`, value]))
+    return parsed.ok ? '' : parsed.errors.join(' ')
+  }
+  assert.match(errorsOf({}), /expected.audience=AUDIENCE.*expected.issuer=ISSUER/)
+  assert.match(errorsOf({ 'expected.issuer': 'a' }), /expected.audience/)
+  assert.match(errorsOf({ 'expected.audience': 'a', 'allow.unverified.audience': 'true' }), /expected.issuer/)
+  assert.equal(errorsOf({ 'expected.audience': 'a', 'expected.issuer': 'b' }), '')
+  assert.equal(errorsOf({ 'allow.unverified.audience': 'TRUE', 'allow.unverified.issuer': 'true' }), '')
 })

@@ -40,6 +40,7 @@ before(async () => {
   await writeFile(path, issuer.keySet)
   const { tokens } = brokerConfigs({
     'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(path).href,
+    'sasl.oauthbearer.allow.unverified.issuer': 'true',
     'sasl.oauthbearer.expected.audience': 'tidelog',
   }).settings
   assert.ok(tokens !== null)

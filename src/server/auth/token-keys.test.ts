@@ -20,7 +20,11 @@ const hourMs = 3_600_000
 function brokerWith(url: string) {
   const clock = new ManualClock()
   const lines: string[] = []
-  const { tokens: settings } = brokerConfigs({ 'sasl.oauthbearer.jwks.endpoint.url': url }).settings
+  const { tokens: settings } = brokerConfigs({
+    'sasl.oauthbearer.jwks.endpoint.url': url,
+    'sasl.oauthbearer.allow.unverified.audience': 'true',
+    'sasl.oauthbearer.allow.unverified.issuer': 'true',
+  }).settings
   assert.ok(settings !== null)
   const tokens = new OAuthTokenValidator(settings, clock, pino({}, { write: line => void lines.push(line) }))
   /** The principal, or the name of the error. */

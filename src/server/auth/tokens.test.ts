@@ -14,6 +14,10 @@ import { ManualClock } from '../../io/testing/clock.ts'
 import { OAuthTokenValidator } from './tokens.ts'
 
 const url = 'sasl.oauthbearer.jwks.endpoint.url'
+const unverified = {
+  'sasl.oauthbearer.allow.unverified.audience': 'true',
+  'sasl.oauthbearer.allow.unverified.issuer': 'true',
+}
 const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
 const stranger = generateKeyPairSync('ec', { namedCurve: 'P-256' })
 const keySet = JSON.stringify({ keys: [{ ...publicKey.export({ format: 'jwk' }), kid: 'one', alg: 'ES256' }] })
@@ -26,7 +30,7 @@ function tokenOf(claims: object, header: object = { alg: 'ES256', kid: 'one' }, 
 }
 
 function tokensWith(configs: Record<string, string>, clock: ManualClock) {
-  const { tokens } = brokerConfigs(configs).settings
+  const { tokens } = brokerConfigs({ ...unverified, ...configs }).settings
   assert.ok(tokens !== null)
   return new OAuthTokenValidator(tokens, clock, pino({ level: 'silent' }))
 }
@@ -104,7 +108,10 @@ test('the JWKS URL must be a file, HTTPS or a loopback address, and have no cred
     'keys.json',
     'https://user:word@issuer.example/',
   ]) {
-    assert.throws(() => brokerConfigs({ [url]: place }), { code: 'CONFIG' }, place)
+    assert.throws(() => brokerConfigs({ ...unverified, [url]: place }), { code: 'CONFIG' }, place)
   }
-  assert.equal(brokerConfigs({ [url]: 'https://issuer.example/keys' }).settings.tokens?.keysUrl.host, 'issuer.example')
+  assert.equal(
+    brokerConfigs({ ...unverified, [url]: 'https://issuer.example/keys' }).settings.tokens?.keysUrl.host,
+    'issuer.example',
+  )
 })

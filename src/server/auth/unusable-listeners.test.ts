@@ -3,7 +3,9 @@ import { test } from 'node:test'
 import { readSettings } from '../settings/settings.ts'
 import { unusableListeners } from './unusable-listeners.ts'
 
-const keys = 'sasl.oauthbearer.jwks.endpoint.url=file:///keys.json'
+const keys = ['jwks.endpoint.url=file:///keys.json', 'expected.audience=a', 'expected.issuer=b'].map(
+  line => `sasl.oauthbearer.${line}`,
+)
 
 for (const [listener, mechanisms, hasUsers, warning, ...more] of [
   ['PLAINTEXT://:1', 'PLAIN', false, /^$/],
@@ -12,7 +14,7 @@ for (const [listener, mechanisms, hasUsers, warning, ...more] of [
   ['SASL_PLAINTEXT://:1', 'PLAIN', true, /from another host: PLAIN needs TLS/],
   ['SASL_PLAINTEXT://localhost:1', 'PLAIN', true, /^$/],
   ['SASL_PLAINTEXT://:1', 'OAUTHBEARER', true, /OAUTHBEARER needs/],
-  ['SASL_PLAINTEXT://:1', 'OAUTHBEARER', false, /^$/, keys],
+  ['SASL_PLAINTEXT://:1', 'OAUTHBEARER', false, /^$/, ...keys],
 ] as const) {
   test(`the startup warning for listener ${listener} with ${mechanisms} and ${hasUsers ? 'some' : 'no'} users matches ${warning}`, () => {
     const set = [`listeners=${listener}`, `sasl.enabled.mechanisms=${mechanisms}`, ...more]
