@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import type { Offset, TopicId } from '../../base/ids.ts'
 import { ropeOf, sliceRope } from '../../base/rope.ts'
 import fc from '../../base/testing/fast-check.ts'
+import { setGroupConfigs } from '../../engine/api/group-configs.ts'
 import { recoverClusterApi } from '../../engine/api/recovery-requests.ts'
 import type { Done } from '../../engine/api/refusals.ts'
 import type { Storage } from '../../engine/api/storage.ts'
@@ -12,6 +13,7 @@ import { listLimits, type TenantLimits } from '../../security/tenants.ts'
 import { problemOf } from '../../server/http/writes/refusals.ts'
 import { copyBatchesApi, linkTopicsApi } from '../../services/links/messages.ts'
 import { queuesOf } from '../../services/queues/service.ts'
+import { registryApi } from '../../services/registry/messages.ts'
 import { changeTenantApi, describeTenantsApi } from '../../services/tenants/messages.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { encodeRequest } from '../../wire/exchange.ts'
@@ -294,6 +296,22 @@ test('adding a tenant is refused if an existing group or super user already has 
   assert.match(await changeTenant(node, 'add', 'ops'), /super\.users names User:ops\/eve/)
   assert.match(await changeTenant(node, 'add', 'Acme'), /lowercase/)
   assert.equal(await changeTenant(node, 'add', 'acme', {}, true), 'NONE')
+})
+
+test('a tenant gets the subjects and group configs that have its prefix only with --adopt', async () => {
+  const node = await testBroker({ 'offsets.topic.num.partitions': '1' })
+  await addUsers(node.storage, 'root')
+  for (const name of ['acme', 'globex']) assert.equal(await changeTenant(node, 'add', name), 'NONE')
+  const deps = { storage: node.storage, configs: { given: new Map<string, string>() } }
+  assert.equal(await setGroupConfigs(deps, 'acme.mail', { 'share.record.lock.duration.ms': '20000' }), null)
+  const parameters = Buffer.from('{"subject":"globex.orders-value"}')
+  const request = { operation: 'PUT /config/:subject', parameters, body: Buffer.from('{"compatibility":"NONE"}') }
+  assert.equal(errorIn(await node.ask(registryApi, 0, request, as('root'))), 'NONE')
+  for (const name of ['acme', 'globex']) assert.equal(await changeTenant(node, 'remove', name), 'NONE')
+  assert.match(await changeTenant(node, 'add', 'acme'), /configs of the group acme\.mail .*--adopt/)
+  assert.match(await changeTenant(node, 'add', 'globex'), /subject globex\.orders-value .*--adopt/)
+  assert.equal(await changeTenant(node, 'add', 'glob'), 'NONE')
+  for (const name of ['acme', 'globex']) assert.equal(await changeTenant(node, 'add', name, {}, true), 'NONE')
 })
 
 test("concurrent CreateTopics requests to three brokers do not exceed a tenant's partition limit", async () => {

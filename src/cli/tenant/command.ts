@@ -19,7 +19,7 @@ export function define(program: Command): void {
   withLimits(
     subcommand('add <NAME>', 'Add a tenant. Its users NAME/… can use only names that begin with NAME and a dot.'),
   )
-    .option('--adopt', 'give the tenant the topics and groups that already have its prefix')
+    .option('--adopt', 'give the tenant the topics, groups, group configs and subjects that already have its prefix')
     .action(async (name, flags) => (await import('./change.ts')).addTenant(name, flags))
   subcommand('ls', 'List tenants with their usage and limits.')
     .addOption(outputOption())

@@ -2,7 +2,7 @@
 
 import type { NodeId } from '../../base/ids.ts'
 import { clusterAdvice } from '../../broker/access/acl-authorizer.ts'
-import { accessRules, clusterResource, permits } from '../../broker/access/api-permissions.ts'
+import { accessRules, clusterResource, permits, topicOfSubject } from '../../broker/access/api-permissions.ts'
 import type { TenantTraffic } from '../../broker/access/tenant-traffic.ts'
 import { auditDenial, audited } from '../../broker/request/audit.ts'
 import { peerConnection, type RequestContext } from '../../broker/request/context.ts'
@@ -43,7 +43,8 @@ async function change(request: Change, context: RequestContext, overview: Broker
   const command = { do: 'changeTenant', ...request } as const
   const refused = storage.security.state.whyNotTenant(command)
   if (refused !== null) return coded(changeOutcomeOf(refused).error, refused.message + topicLeft(request, context))
-  const refusal = refuseBySettings(request, context) ?? (await refuseGroups(request, overview))
+  const refusal =
+    refuseBySettings(request, context) ?? refuseLeftovers(request, context) ?? (await refuseGroups(request, overview))
   if (refusal !== null) return refusal
   const event = {
     event:
@@ -72,6 +73,18 @@ function refuseBySettings({ name, action }: Change, { deps }: RequestContext) {
   return invalid(
     `super.users names ${named}, who would ${action === 'add' ? 'lose' : 'gain'} all rights on the cluster`,
   )
+}
+
+/** Subjects and group configs outlive a tenant, and its namesake may be another customer. */
+function refuseLeftovers({ name, action, adopts }: Change, { deps }: RequestContext) {
+  if (action !== 'add' || adopts) return null
+  const { registry, groupConfigs } = deps.storage.metadata.current!
+  const subject = registry.subjects.keys().find(one => prefixOf(resourceTypes.TOPIC, topicOfSubject(one)) === name)
+  if (subject !== undefined)
+    return invalid(`the subject ${subject.slice(0, 250)} has this prefix; --adopt gives such subjects to the tenant`)
+  const group = groupConfigs.records.keys().find(one => prefixOf(resourceTypes.GROUP, one) === name)
+  if (group === undefined) return null
+  return invalid(`the configs of the group ${group.slice(0, 250)} have this prefix; --adopt gives them to the tenant`)
 }
 
 async function refuseGroups({ name, action, adopts }: Change, overview: BrokerOverview) {
