@@ -58,7 +58,7 @@ import type { BrokerOverviewDeps } from '../services/gateway/overview.ts'
 import { BrokerOverview, viewGroupHandler } from '../services/gateway/overview.ts'
 import { linkHandlers } from '../services/links/handlers.ts'
 import { NodeLinks } from '../services/links/node-links.ts'
-import { demoteUser, describePrincipals } from '../services/principals/handler.ts'
+import { addSuperUser, demoteUser, describePrincipals } from '../services/principals/handler.ts'
 import { Deduplicator } from '../services/queues/dedup/deduplicator.ts'
 import { queueToolHandlers } from '../services/queues/handlers.ts'
 import { HandleSubsystem, type HandleSubsystemDeps } from '../services/queues/handles/node-handles.ts'
@@ -330,7 +330,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     },
     { handlers: queueToolHandlers(gatewayOf) },
     { handlers: scheduleToolHandlers(connection => gatewayOf(connection).schedules) },
-    { handlers: [registryHandler(gatewayOf), describePrincipals, demoteUser] },
+    { handlers: [registryHandler(gatewayOf), describePrincipals, addSuperUser, demoteUser] },
     { handlers: tableHandlers(tables, tableReports) },
     { handlers: tenantToolHandlers(quotas.tenants, services.ownOverview) },
     audit,

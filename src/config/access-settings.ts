@@ -1,4 +1,5 @@
 /** The broker configs of authorization and quotas, parsed. */
+import { anonymous } from '../security/principal.ts'
 import type { MeterSettings } from '../security/rate-meter.ts'
 
 export interface AccessSettings {
@@ -6,12 +7,20 @@ export interface AccessSettings {
   readonly hasAuthorizer: boolean
   /** `super.users`: the principals to which no ACL applies. */
   readonly superUsers: ReadonlySet<string>
-  /** Whether both `authorizer.class.name` and `super.users` are set, as on Kafka. Then no first user is promoted. */
+  /** Whether both `authorizer.class.name` and `super.users` are set, as on Kafka. */
   readonly namesSuperUsers?: boolean
   /** `allow.everyone.if.no.acl.found` */
   readonly isOpenWithoutRules: boolean
   /** Whether the users of the node's JAAS file imply that config, in a cluster that reads such files. */
   readonly isOpenWithJaasFile?: boolean
+}
+
+/**
+ * Whether the first user of the cluster, or of a tenant, becomes its super user. ANONYMOUS alone is no administrator,
+ * because the steps for enabling SASL name it only for a while (decision 156).
+ */
+export function promotesFirstUser({ namesSuperUsers, superUsers }: AccessSettings, isOfTenant: boolean): boolean {
+  return !namesSuperUsers && (isOfTenant || superUsers.values().every(principal => principal === anonymous))
 }
 
 export interface QuotaSettings {

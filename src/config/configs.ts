@@ -145,6 +145,8 @@ export interface BrokerConfigs {
   readonly isStateless?: boolean
   /** A listener accepts client certificates. */
   readonly takesCertificates?: boolean
+  /** A Kafka listener admits clients without a login even while users exist. */
+  readonly servesAnonymous?: boolean
 }
 
 export interface TopicDefault {

@@ -223,7 +223,7 @@ export const securityConfigTable = [
       form: 'principals separated by semicolons, such as User:alice;User:bob',
       pattern: /^\s*(?:[A-Za-z]+:[^;]+(?:;|$))*\s*$/,
     },
-    doc: 'Principals that ACLs do not restrict, in addition to the first user.',
+    doc: 'Principals that ACLs do not restrict. If it names anyone but ANONYMOUS, the first user is no super user.',
   },
   {
     name: 'tidelog.groups.claim',

@@ -8,6 +8,7 @@ import { TidelogError } from '../base/errors.ts'
 import { OpenQueues } from '../clients/queue/open-queues.ts'
 import { queueOpener } from '../clients/queue/queue.ts'
 import type { OpenQueue } from '../clients/queue/queue-types.ts'
+import type { AccessSettings } from '../config/access-settings.ts'
 import { userPrefixOf } from '../config/token-settings.ts'
 import type { Engine } from '../engine/engine.ts'
 import { sleep } from '../io/clock.ts'
@@ -118,6 +119,7 @@ export class EmbeddedBroker implements AsyncDisposable {
   readonly parts: BrokerParts
   readonly #server: Server
   readonly #userPrefix: string
+  readonly #access: AccessSettings
   readonly #place: EmbeddedStorage
   readonly #gate: PausableRequestGate
   readonly #recorder: RequestRecorder
@@ -147,6 +149,7 @@ export class EmbeddedBroker implements AsyncDisposable {
     this.parts = parts
     this.#removeStore = removeStore
     this.#server = parts.server
+    this.#access = options.settings.broker.settings.access
     this.#userPrefix = userPrefixOf(options.settings.broker.settings)
     this.#place = parts.place
     this.#gate = parts.gate
@@ -263,14 +266,15 @@ export class EmbeddedBroker implements AsyncDisposable {
 
   /**
    * Creates a user or changes a user's password. Once a user exists, every client must authenticate. The first user is
-   * a super user; the others may do what ACLs allow. Calls to this object's own methods are always authorized.
+   * a super user, unless `super.users` names others; the rest may do what ACLs allow. Calls to this object's own methods
+   * are always authorized.
    */
   async addUser(name: string, password: string): Promise<void> {
     const reserved = this.engine.security.state.users.has(name)
       ? null
       : tokenNameProblem(String(name), this.#userPrefix)
     if (reserved !== null) throw new TidelogError('USAGE', `${reserved}.`)
-    await this.#pass(() => putUser(this.engine.security, name, password))
+    await this.#pass(() => putUser(this.engine.security, name, password, this.#access))
   }
 
   /**

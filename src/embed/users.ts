@@ -1,6 +1,7 @@
 /** The users and ACLs of an embedded broker. Calls of the embedding program itself are always authorized. */
 import { TidelogError } from '../base/errors.ts'
 import { mechanismNumbers } from '../cluster/security-state.ts'
+import type { AccessSettings } from '../config/access-settings.ts'
 import type { ChangeOutcome } from '../engine/api/change-outcome.ts'
 import type { SecurityStore } from '../engine/api/security-store.ts'
 import {
@@ -50,13 +51,19 @@ export async function createMissingUsers(store: SecurityStore, users: GivenUsers
   for (const [name, password] of users) if (!store.state.users.has(name)) await putUser(store, name, password)
 }
 
-/** Creates a user, or changes an existing user's password. */
-export async function putUser(store: SecurityStore, name: string, password: string): Promise<void> {
+/** Creates a user, or changes an existing user's password. Without `access`, a first user is always promoted. */
+export async function putUser(
+  store: SecurityStore,
+  name: string,
+  password: string,
+  access?: AccessSettings,
+): Promise<void> {
   for (const [what, text] of Object.entries({ name, password })) {
     if (typeof text !== 'string' || text === '') throw wrongUse(`The ${what} of a user must be a non-empty string.`)
   }
   const credentials = await credentialsOf(name, password)
-  checked(await store.change({ do: 'changeUsers', removals: [], credentials, isFirst: false }))
+  const hasNamedSuperUsers = access !== undefined && store.withholdsPromotion(access, name)
+  checked(await store.change({ do: 'changeUsers', removals: [], credentials, isFirst: false, hasNamedSuperUsers }))
 }
 
 export async function removeUser(store: SecurityStore, name: string): Promise<void> {

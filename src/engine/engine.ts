@@ -74,7 +74,6 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   readonly security = new SecurityStore(
     () => this.recovery.newestMetadata.security,
     command => this.metadata.propose(command),
-    () => this.features,
   )
   readonly metadata: MetadataStore = new MetadataStore(this, () => this.#node?.metadata ?? null)
   readonly features = new Features(this.metadata)

@@ -69,8 +69,8 @@ export class AclIndex {
   }
 
   /**
-   * Returns false if the ACL already exists. Release 0.7.0 stored subnets and never matched them, and an upgrade must
-   * change no client's rights. Such an ACL is added without `matchesSubnet`.
+   * Returns false if the ACL already exists. Release 0.7.0 stored subnets and never matched them, and its log must
+   * replay as it did. Such an ACL is added without `matchesSubnet`.
    */
   add(acl: Acl, matchesSubnet = true): boolean {
     const text = textOfAcl(acl)

@@ -26,8 +26,7 @@ export function aclWarning(acl: Acl, known: KnownPrincipals | null): string | nu
   const name = userOf(principal) ?? groupNameOf(principal)
   if (name === null) return 'no client has this type of principal; a user is written User:NAME'
   if (subnetOf(host) !== null) {
-    if (known?.ignoresSubnet(acl))
-      return 'an earlier release stored this subnet; add the ACL again once all nodes are upgraded'
+    if (known?.ignoresSubnet(acl)) return 'an earlier release stored this subnet; add the ACL again to give it effect'
   } else if (host !== everywhere) {
     const address = clientAddressOf(host)
     if (address === null) return 'no client has this host, which is neither an IP address nor a subnet'

@@ -93,3 +93,9 @@ export function holdsFor({ patternType, resourceName }: Acl, name: string): bool
   if (patternType === patternTypes.PREFIXED) return name.startsWith(resourceName)
   return resourceName === name || resourceName === everyResource
 }
+
+/** Whether a client that this ACL matches cannot change ACLs, and so cannot remove this one. */
+export const deniesAlteringCluster = ({ permission, resourceType, operation }: Acl): boolean =>
+  permission === permissions.DENY &&
+  resourceType === resourceTypes.CLUSTER &&
+  (operation === operations.ALTER || operation === operations.ALL)

@@ -22,6 +22,7 @@ import { mustShareStore } from './data-dir/store-to-join.ts'
 import type { PeerTransport } from './peers/transport.ts'
 import { settleStandaloneRollback } from './rolled-back.ts'
 import { followSecret } from './secret-rotation.ts'
+import { isSaslProtocol } from './settings/kafka-listeners.ts'
 import type { Startup } from './startup.ts'
 import type { StatelessNodeLifecycle } from './stateless.ts'
 
@@ -110,6 +111,9 @@ export async function openBackend(startup: Startup, deps: EngineDeps): Promise<O
       isStateless: settings.isStateless === true,
       takesCertificates: [settings.tls, ...(settings.listeners ?? [])].some(
         one => one !== null && one.clientAuth !== 'none',
+      ),
+      servesAnonymous: (settings.listeners ?? []).some(
+        one => !isSaslProtocol(one.protocol) && one.clientAuth !== 'required',
       ),
     },
     sizes: host.sizes,

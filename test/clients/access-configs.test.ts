@@ -15,6 +15,7 @@ import { spyOnTrail } from '../../src/services/audit/testing/coverage.ts'
 import { Cli } from '../support/cli.ts'
 import { apiAt, basic } from '../support/openapi.ts'
 import { tempDir } from '../support/temp-dir.ts'
+import { Tidelog } from '../support/tidelog.ts'
 import { TokenIssuer } from '../support/tokens.ts'
 import { eventually, slowestMsMax } from '../support/waiting.ts'
 
@@ -160,22 +161,42 @@ const named = {
   'super.users': 'User:ANONYMOUS;User:root',
 }
 
-it('`user add` and `apply` call a first user no super user if the configs name other ones', async () => {
-  await using broker = await startBroker({ configs: named })
+it('`user add` and `apply` refuse a first user that leaves no administrator, and `--super` makes one', async () => {
+  await using broker = await startBroker({ configs: { 'super.users': named['super.users'] } })
   const cli = new Cli(broker.bootstrap, { PASSWORD: 'secret' })
   const plan = (name: string) =>
-    cli.text(['apply', '-', '--dry-run', '--allow', 'first-user'], `users: [{ name: ${name}, passwordEnv: PASSWORD }]`)
-  assert.match(await plan('mailer'), /the first user; all clients/)
-  assert.match(await plan('root'), /a super user/)
+    cli.run(['apply', '-', '--dry-run', '--allow', 'first-user'], `users: [{ name: ${name}, passwordEnv: PASSWORD }]`)
+  for (const { code, stderr } of [await plan('mailer'), await cli.run(['user', 'add', 'mailer'], 'secret')])
+    assert.deepEqual([code === 0, /user add NAME --super/.test(stderr)], [false, true], stderr)
+  assert.match((await plan('root')).stdout, /a super user/)
+  assert.match((await cli.run(['user', 'add', 'admin', '--super'], 'secret')).stderr, /added as a super user/)
+  await cliOf(broker).text(['user', 'ls'])
+})
+
+it('`user add` and `apply` call a first user no super user if the configs name other ones', async () => {
+  await using dir = await tempDir()
+  const set = { listeners: 'PLAINTEXT://127.0.0.1:0', 'super.users': named['super.users'] }
+  await using broker = await Tidelog.start({ dataDir: dir.path, set })
+  const cli = new Cli(broker.address, { PASSWORD: 'secret' })
+  const file = 'users: [{ name: mailer, passwordEnv: PASSWORD }]'
+  assert.match(
+    await cli.text(['apply', '-', '--dry-run', '--allow', 'first-user'], file),
+    /the first user; all clients/,
+  )
   assert.match(
     (await cli.run(['user', 'add', 'mailer'], 'secret')).stderr,
     /added, with only the permissions that ACLs give it/,
   )
+})
+
+it("an embedded broker's `addUser` promotes nobody if super.users names the administrators", async () => {
+  await using broker = await startBroker({ configs: { 'super.users': 'User:root' } })
+  await broker.addUser('mailer', 'secret')
   assert.equal(broker.engine.security.state.users.get('mailer')?.isSuper, false)
 })
 
 it('`user demote` ends the rights of a super user', async () => {
-  await using broker = await startBroker({ configs: named, users: { admin: 'secret' } })
+  await using broker = await startBroker({ configs: named, users: { admin: 'secret', root: 'secret' } })
   assert.equal((await cliOf(broker).run(['user', 'demote', 'nobody'])).code, 5)
   await cliOf(broker).text(['user', 'demote', 'admin'])
   assert.equal((await cliOf(broker).run(['user', 'ls'])).code, 4)

@@ -97,7 +97,7 @@ it('`acl ls`, the HTTP API and the health report point out stored ACLs that have
   assert.doesNotMatch(await notes(), /DENY_INEFFECTIVE/)
   await store({}, { host: '10.1.0.0/16' }, { principal: 'Group:staff' }, { principal: 'User:admin' })
   assert.match(await notes(), /DENY_INEFFECTIVE.*3 deny ACLs/)
-  const expected = /^,.*upgraded,.*tidelog\.groups\.claim.*,.*super user/
+  const expected = /^,.*give it effect,.*tidelog\.groups\.claim.*,.*super user/
   const warningsOf = (rows: unknown) => (rows as { warning: string }[]).map(({ warning }) => warning).join()
   assert.match(warningsOf((await http('acls')).json.acls), expected)
   assert.match(warningsOf(await cli.json(['acl', 'ls', '-o', 'json'])), expected)

@@ -21,8 +21,10 @@ import type {
 } from '../../wire/messages/describe-user-scram-credentials.ts'
 import { managedBy } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
+import { firstUserProblem, removalProblem } from '../admin/lockout.ts'
 import type { AuditEvent } from '../audit/events.ts'
 import { auditDenial, audited } from '../request/audit.ts'
+import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
 
 export const describeUserScramCredentials = handler({
@@ -69,66 +71,79 @@ function notDescribed(error: KafkaErrorName): DescribeUserScramCredentialsRespon
 export const alterUserScramCredentials = handler({
   api: apis.alterUserScramCredentials,
 
-  async handle(request: AlterUserScramCredentialsRequest, context): Promise<AlterUserScramCredentialsResponse> {
-    const { deps, principal } = context
-    const rule = accessRules.alterUserScramCredentials
-    if (managedBy(deps.access, principal, rule) === null) return notAltered(request, rule.refusal)
-    // A tenant's super user can be removed only after its other users.
-    const rankOf = (user: string) => Number(deps.acls.tenantOf({ principal: principalOf(user) })?.isSuper === true)
-    const results = []
-    for (const user of usersOf(request).sort((a, b) => rankOf(a) - rankOf(b)))
-      results.push({ user, ...(await alter(user)) })
-    return { results }
-
-    /** Each user is changed separately, so an error for one does not affect the others. */
-    async function alter(user: string): Promise<Result> {
-      // The client may have lost its rights while an earlier user was changed.
-      const managed = managedBy(deps.access, principal, rule)
-      const foreign = managed === null ? 'Not authorised.' : managed.whyNotUser(user)
-      if (managed !== null && foreign !== null) auditDenial(context, rule, clusterResource)
-      if (foreign !== null) return refusal(rule.refusal, foreign)
-      const removals = request.deletions.filter(({ name }) => name === user)
-      const upsertions = request.upsertions.filter(({ name }) => name === user)
-      const problem = whyNot(user, removals, upsertions)
-      if (problem !== null) return problem
-      const credentials = upsertions.map(({ mechanism, saltedPassword, ...how }) => {
-        const name = mechanismsByNumber.get(mechanism) ?? 'SCRAM-SHA-256'
-        return { user, mechanism, ...credentialOf(name, saltedPassword, how) }
-      })
-      const keeping = await keptCredential(deps.storage, user, removals, upsertions)
-      if (keeping !== null && 'errorCode' in keeping) return keeping
-      const { security } = deps.storage
-      const hasNamedSuperUsers = credentials.length > 0 && deps.configs.settings.access.namesSuperUsers === true
-      const before = security.state.users.get(user)
-      const mayBePromoted = before === undefined && credentials.length > 0 && !hasNamedSuperUsers
-      // If the outcome is unknown, the user may not exist yet.
-      const isPromoted = () =>
-        mayBePromoted && (security.state.users.get(user)?.isSuper ?? security.state.wouldBeFirst(user))
-      /** Read after the change. */
-      function* events(): Iterable<AuditEvent> {
-        yield eventOf(user, before, removals, upsertions)
-        if (isPromoted()) yield { event: 'user promoted', user }
-      }
-      const changing = security.change({
-        do: 'changeUsers',
-        removals: removals.map(({ mechanism }) => ({ user, mechanism })),
-        credentials,
-        isFirst: false,
-        hasNamedSuperUsers,
-      })
-      const { error, message } = await audited(context, changing, events())
-      if (error === 'NONE' && isPromoted()) deps.onEvent?.({ event: 'user promoted', user })
-      if (error === 'NONE' && keeping !== null) deps.onEvent?.(keeping)
-      const isMissing = error === 'RESOURCE_NOT_FOUND'
-      return {
-        errorCode: kafkaErrors[error],
-        errorMessage: isMissing ? 'Attempt to delete a user credential that does not exist' : message,
-      }
-    }
-  },
+  handle: (request: AlterUserScramCredentialsRequest, context) => alterUsers(request, context, false),
 
   failed: notAltered,
 })
+
+/** With `asSuper`, the users must be new, and become super users. */
+export async function alterUsers(
+  request: AlterUserScramCredentialsRequest,
+  context: RequestContext,
+  asSuper: boolean,
+): Promise<AlterUserScramCredentialsResponse> {
+  const { deps, principal } = context
+  const rule = accessRules.alterUserScramCredentials
+  if (managedBy(deps.access, principal, rule) === null) return notAltered(request, rule.refusal)
+  // A tenant's super user can be removed only after its other users.
+  const rankOf = (user: string) => Number(deps.acls.tenantOf({ principal: principalOf(user) })?.isSuper === true)
+  const results = []
+  for (const user of usersOf(request).sort((a, b) => rankOf(a) - rankOf(b)))
+    results.push({ user, ...(await alter(user)) })
+  return { results }
+
+  /** Each user is changed separately, so an error for one does not affect the others. */
+  async function alter(user: string): Promise<Result> {
+    // The client may have lost its rights while an earlier user was changed.
+    const managed = managedBy(deps.access, principal, rule)
+    const foreign = managed === null ? 'Not authorised.' : managed.whyNotUser(user)
+    if (managed !== null && foreign !== null) auditDenial(context, rule, clusterResource)
+    if (foreign !== null) return refusal(rule.refusal, foreign)
+    const removals = request.deletions.filter(({ name }) => name === user)
+    const upsertions = request.upsertions.filter(({ name }) => name === user)
+    const problem = whyNot(user, removals, upsertions)
+    if (problem !== null) return problem
+    const credentials = upsertions.map(({ mechanism, saltedPassword, ...how }) => {
+      const name = mechanismsByNumber.get(mechanism) ?? 'SCRAM-SHA-256'
+      return { user, mechanism, ...credentialOf(name, saltedPassword, how) }
+    })
+    const keeping = await keptCredential(deps.storage, user, removals, upsertions)
+    if (keeping !== null && 'errorCode' in keeping) return keeping
+    const { security } = deps.storage
+    const hasNamedSuperUsers =
+      credentials.length > 0 && !asSuper && security.withholdsPromotion(deps.configs.settings.access, user)
+    const lockout = hasNamedSuperUsers ? await refuseFirstUser(deps, user) : null
+    if (lockout !== null) return lockout
+    const before = security.state.users.get(user)
+    const isDeleted = eventOf(user, before, removals, upsertions).event === 'user deleted'
+    const needed = isDeleted ? removalProblem(deps, user) : null
+    if (needed !== null) return refusal('INVALID_REQUEST', needed)
+    const mayBePromoted = before === undefined && credentials.length > 0 && !hasNamedSuperUsers
+    // If the outcome is unknown, the user may not exist yet.
+    const isPromoted = () =>
+      mayBePromoted && (security.state.users.get(user)?.isSuper ?? (asSuper || security.state.wouldBeFirst(user)))
+    /** Read after the change. */
+    function* events(): Iterable<AuditEvent> {
+      yield eventOf(user, before, removals, upsertions)
+      if (isPromoted()) yield { event: 'user promoted', user }
+    }
+    const changing = security.change({
+      do: 'changeUsers',
+      removals: removals.map(({ mechanism }) => ({ user, mechanism })),
+      credentials,
+      isFirst: asSuper,
+      hasNamedSuperUsers,
+    })
+    const { error, message } = await audited(context, changing, events())
+    if (error === 'NONE' && isPromoted() && !asSuper) deps.onEvent?.({ event: 'user promoted', user })
+    if (error === 'NONE' && keeping !== null) deps.onEvent?.(keeping)
+    const isMissing = error === 'RESOURCE_NOT_FOUND'
+    return {
+      errorCode: kafkaErrors[error],
+      errorMessage: isMissing ? 'Attempt to delete a user credential that does not exist' : message,
+    }
+  }
+}
 
 interface Result {
   readonly errorCode: number
@@ -151,6 +166,15 @@ async function keptCredential(
   const [, kept] = [...mechanismsByNumber].find(([number]) => number !== upsertions[0]?.mechanism) ?? []
   if (kept === undefined || storage.security.state.users.get(user)?.credentials[kept] === undefined) return null
   return { event: 'password kept', user, mechanism: kept }
+}
+
+/** Refuses an ordinary user that would be the cluster's first, and would leave it without an administrator. */
+async function refuseFirstUser(deps: RequestContext['deps'], user: string): Promise<Result | null> {
+  const hasUsers = () => deps.storage.security.state.users.size > 0
+  if (hasUsers()) return null
+  if (!(await deps.storage.catchUp())) return refusal('REQUEST_TIMED_OUT', 'The controller did not respond; try again.')
+  const problem = hasUsers() ? null : firstUserProblem(deps, user)
+  return problem === null ? null : refusal('INVALID_REQUEST', problem)
 }
 
 function eventOf(user: string, before: User | undefined, removals: Mechanisms, upsertions: Mechanisms): AuditEvent {

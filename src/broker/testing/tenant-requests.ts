@@ -9,7 +9,7 @@ import {
   linkTopicsApi,
   promoteTopicApi,
 } from '../../services/links/messages.ts'
-import { demoteUserApi, describePrincipalsApi } from '../../services/principals/messages.ts'
+import { addSuperUserApi, demoteUserApi, describePrincipalsApi } from '../../services/principals/messages.ts'
 import {
   cancelJobApi,
   changeJobApi,
@@ -170,6 +170,7 @@ export function requestsAbout(ofTopic: string, topicId: TopicId, ofRest: string)
     one(apis.describeUserScramCredentials, { users: null }),
     one(apis.alterUserScramCredentials, { deletions: [], upsertions: [{ name: user, ...credential }] }),
     one(describePrincipalsApi, {}),
+    one(addSuperUserApi, { name: `${user}-super`, upsertions: [credential] }),
     one(demoteUserApi, { user }),
     one(describeTablesApi, { name: null }),
     one(describeTablesApi, { name }),

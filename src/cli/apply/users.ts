@@ -9,7 +9,7 @@ import type { ClusterConnection } from '../client/connection.ts'
 import { describePrincipals } from '../client/principals.ts'
 import { loginRefusal, unreachable } from '../client/unreachable.ts'
 import { readTenants } from '../tenant/show.ts'
-import { kafkaErrorName } from '../terminal/failure.ts'
+import { kafkaErrorName, refusalOf } from '../terminal/failure.ts'
 import { counted, note } from '../terminal/output.ts'
 import {
   aclsOfUsers,
@@ -38,7 +38,7 @@ export async function planUsers(
   const tenants = wanted.some(({ name }) => prefixOfUser(name) !== '') ? await readTenants(cluster.name, null) : []
   const emptyTenants = new Set(tenants.map(({ name }) => name))
   for (const name of existing.keys()) emptyTenants.delete(prefixOfUser(name))
-  const told = existing.size === 0 || emptyTenants.size > 0 ? await describePrincipals(cluster) : null
+  const told = existing.size === 0 || emptyTenants.size > 0 ? await describePrincipals(cluster, wanted[0]?.name) : null
   for (const user of wanted) {
     const { line, name, password } = user
     const mechanisms = existing.get(name)
@@ -46,7 +46,11 @@ export async function planUsers(
     const sasl = { mechanism: mechanismFor(mechanisms), username: name, password }
     const isFirst = existing.size === 0 && user === wanted[0]
     const isFirstOfTenant = !isFirst && emptyTenants.delete(prefixOfUser(name))
-    const isSuper = isFirstUserSuper(told, name)
+    if (isFirst && told?.firstUserRefusal) {
+      const { message, exitCode } = refusalOf(`user ${name}`, 'INVALID_REQUEST', told.firstUserRefusal)
+      plan.problems.push({ line, message, exitCode })
+    }
+    const isSuper = isFirstUserSuper(told, name, isFirstOfTenant)
     const endsConnection = (isFirst && isSuper) || name === kafkaSecurity().sasl?.username
     const run = async (cluster: ClusterConnection) => {
       await givePassword(cluster, name, password)

@@ -12,7 +12,7 @@ import { principalOf } from '../../security/principal.ts'
 import { iterationsOfNew, saltBytes, saltPassword, scramMechanisms } from '../../security/scram.ts'
 import { prefixOfUser } from '../../security/tenants.ts'
 import { tokenNameProblem } from '../../security/token-prefix.ts'
-import { demoteUserApi } from '../../services/principals/messages.ts'
+import { addSuperUserApi, demoteUserApi } from '../../services/principals/messages.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Draft } from '../../wire/messages/schema.ts'
@@ -69,7 +69,7 @@ export async function earlierPasswords(cluster: ClusterConnection, users: readon
   return told === undefined ? null : new Map(told.map(({ user, mechanism }) => [user, mechanism]))
 }
 
-export async function addUser(name: string, flags: PasswordFlags): Promise<void> {
+export async function addUser(name: string, flags: PasswordFlags & { readonly super?: boolean }): Promise<void> {
   if (name.startsWith('User:'))
     throw new CliError(
       exitCodes.usage,
@@ -86,7 +86,9 @@ export async function addUser(name: string, flags: PasswordFlags): Promise<void>
     await refuseTokenName(cluster, name)
     // Ask first, because the first user may end this client's access.
     const told = all.length === 0 ? await describePrincipals(cluster) : null
-    await attempt(doing, async () => givePassword(cluster, name, await readPassword(name, flags.passwordFile)))
+    const password = await readPassword(name, flags.passwordFile)
+    if (flags.super) await addSuperUser(flags.brokers, name, password)
+    else await attempt(doing, () => givePassword(cluster, name, password))
     if (name.includes(':'))
       note('warning: a name with a colon cannot log in over HTTP or with TIDELOG_CLIENT_USER; Kafka clients can use it')
     const prefix = prefixOfUser(name)
@@ -94,9 +96,13 @@ export async function addUser(name: string, flags: PasswordFlags): Promise<void>
     const [tenant] = prefix === '' ? [] : await readTenants(flags.brokers, prefix).catch(() => [])
     if (tenant?.superUsers.includes(name)) return note(`user ${name} added as the super user of tenant ${prefix}`)
     if (all.length === 0) {
-      const how = isFirstUserSuper(told, name) ? ' as a super user' : ', with only the permissions that ACLs give it'
+      const how =
+        flags.super || isFirstUserSuper(told, name, false)
+          ? ' as a super user'
+          : ', with only the permissions that ACLs give it'
       return note(`user ${name} added${how}; from now on all clients must authenticate`)
     }
+    if (flags.super) return note(`user ${name} added as a super user`)
     const acls = await aclsOfUsers(cluster, [name])
     if (acls === null) return note(`user ${name} added; any ACLs that this name had before still apply`)
     if (acls.length === 0) return note(`user ${name} added, without permissions; grant them with 'tidelog acl add'`)
@@ -104,9 +110,19 @@ export async function addUser(name: string, flags: PasswordFlags): Promise<void>
   })
 }
 
+async function addSuperUser(brokers: string, name: string, password: string): Promise<void> {
+  const request = { name, upsertions: await upsertionsOf(name, password) }
+  requireSuccess(`add user ${name}`, [await sendToAnyBroker({ brokers, waitMs }, addSuperUserApi, request)])
+}
+
 /** Whether this user would be a super user as the first of the cluster or of its tenant. */
-export function isFirstUserSuper(told: Awaited<ReturnType<typeof describePrincipals>>, name: string): boolean {
-  return told?.namesSuperUsers !== true || told.superPrincipals.includes(principalOf(name))
+export function isFirstUserSuper(
+  told: Awaited<ReturnType<typeof describePrincipals>>,
+  name: string,
+  isOfTenant: boolean,
+): boolean {
+  if (told === null || told.superPrincipals.includes(principalOf(name))) return true
+  return !told.namesSuperUsers && (isOfTenant || !told.namesAdministrators)
 }
 
 export async function demoteUser(user: string, { brokers }: BrokerFlags): Promise<void> {
@@ -173,12 +189,16 @@ function noteAcls(fact: string, acls: readonly Acl[]): void {
 }
 
 export async function givePassword(cluster: ClusterConnection, name: string, password: string): Promise<void> {
+  await alterCredentials(cluster, { deletions: [], upsertions: await upsertionsOf(name, password) })
+}
+
+function upsertionsOf(name: string, password: string) {
   const upsertions = scramMechanisms.map(async mechanism => {
     const how = { salt: randomBytes(saltBytes), iterations: iterationsOfNew }
     const saltedPassword = await saltPassword(mechanism, password, how)
     return { name, mechanism: mechanismNumbers[mechanism], ...how, saltedPassword }
   })
-  await alterCredentials(cluster, { deletions: [], upsertions: await Promise.all(upsertions) })
+  return Promise.all(upsertions)
 }
 
 /** tidelog makes all changes at once. Apache Kafka refuses a request that names a user twice, so it gets one for each. */

@@ -13,6 +13,7 @@ export function define(program: Command): void {
   verb(user, 'add <NAME>', 'Add a user. The first one makes authentication mandatory, and by default is a super user.')
     .addOption(brokersOption())
     .option(...passwordFile)
+    .option('--super', 'make it a super user, to which no ACL applies (tidelog only)')
     .action(async (name, flags) => (await import('./change.ts')).addUser(name, flags))
   verb(user, 'password <NAME>', 'Change a user’s password.')
     .addOption(brokersOption())

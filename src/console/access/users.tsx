@@ -209,8 +209,7 @@ function CreateUser({ isFirst, onClose }: { readonly isFirst: boolean; readonly 
       {isFirst && (
         <Notice tone="warning" title="The first user turns authentication and ACLs on.">
           Clients without credentials or without ACLs stop working at once, on every node. This user becomes a super
-          user, unless both authorizer.class.name and super.users are set. You cannot go back to a cluster without
-          users.
+          user, unless super.users names the administrators. You cannot go back to a cluster without users.
         </Notice>
       )}
       <Input

@@ -30,7 +30,7 @@ export type BrokerEvent =
       readonly offsets: string
     } & Amount)
   /** A user got a password for one mechanism, and `mechanism` kept its own. */
-  | { readonly event: 'password kept'; readonly user: string; readonly mechanism: string; readonly isForAll?: false }
+  | { readonly event: 'password kept'; readonly user: string; readonly mechanism: string }
   /** A client created the first user of the cluster or of a tenant, which became a super user. */
   | { readonly event: 'user promoted'; readonly user: string }
   | { readonly event: 'group'; readonly group: string; readonly news: GroupNews }

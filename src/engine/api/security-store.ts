@@ -1,6 +1,7 @@
 /** Reads and changes users, ACLs, quotas and tenants for the handlers. They are metadata, so they are the same on every node. */
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { SecurityCommand, SecurityState } from '../../cluster/security-state.ts'
+import { type AccessSettings, promotesFirstUser } from '../../config/access-settings.ts'
 import type { Acl } from '../../security/acl.ts'
 import { subnetOf } from '../../security/addresses.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -10,11 +11,7 @@ export class SecurityStore {
   readonly #state: () => SecurityState
   readonly #propose: (command: SecurityCommand) => Promise<Outcome>
 
-  constructor(
-    state: () => SecurityState,
-    propose: (command: SecurityCommand) => Promise<Outcome>,
-    _features?: unknown,
-  ) {
+  constructor(state: () => SecurityState, propose: (command: SecurityCommand) => Promise<Outcome>) {
     this.#state = state
     this.#propose = propose
   }
@@ -27,6 +24,11 @@ export class SecurityStore {
   /** When this resolves, the change is durable and applied on this node. */
   async change(command: SecurityCommand): Promise<ChangeOutcome> {
     return changeOutcomeOf(await this.#propose(command))
+  }
+
+  /** The field `hasNamedSuperUsers` of a command that may create this user. */
+  withholdsPromotion(access: AccessSettings, user: string): boolean {
+    return !promotesFirstUser(access, this.state.tenants.ofUser(user) !== undefined)
   }
 
   /** Like `change`. The subnets among the additions match clients. */

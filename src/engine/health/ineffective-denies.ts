@@ -4,13 +4,16 @@
  */
 
 import type { SecurityState } from '../../cluster/security-state.ts'
-import { type Acl, permissions } from '../../security/acl.ts'
+import { type Acl, deniesAlteringCluster, permissions } from '../../security/acl.ts'
 import { aclWarning, type KnownPrincipals } from '../../security/acl-warnings.ts'
 import { userOf } from '../../security/principal.ts'
 import { hasTokenPrefix } from '../../security/token-prefix.ts'
 import type { ClusterNote } from '../api/cluster-findings.ts'
 
-const counts = new WeakMap<SecurityState, { readonly key: string; readonly count: number }>()
+const counts = new WeakMap<
+  SecurityState,
+  { readonly key: string; readonly count: number; readonly hasLockout: boolean }
+>()
 
 export function ineffectiveDenyNotes(
   state: SecurityState,
@@ -23,15 +26,22 @@ export function ineffectiveDenyNotes(
     const isSuper = (name: string) => superUsers.has(name) || state.users.get(userOf(name) ?? '')?.isSuper === true
     const ignoresSubnet = (acl: Acl) => state.acls.ignoresSubnet(acl)
     const known = { readsGroups, userPrefix, takesCertificates, users: state.users, isSuper, ignoresSubnet }
-    let count = 0
-    for (const acl of state.acls.all())
-      if (acl.permission === permissions.DENY && aclWarning(acl, known) !== null) count++
-    counted = { key, count }
+    const denies = [...state.acls.all()].filter(
+      acl => acl.permission === permissions.DENY && aclWarning(acl, known) !== null,
+    )
+    counted = {
+      key,
+      count: denies.length,
+      hasLockout: denies.some(acl => ignoresSubnet(acl) && deniesAlteringCluster(acl)),
+    }
     counts.set(state, counted)
   }
   if (counted.count === 0) return []
   const subject = counted.count === 1 ? '1 deny ACL has' : `${counted.count} deny ACLs have`
-  const message = `${subject} no effect, so clients may have more access than intended: 'tidelog acl ls --ineffective' says why`
+  const lockout = counted.hasLockout
+    ? '. An old deny of Alter on the cluster for a subnet is among them, because it could lock out the administrators'
+    : ''
+  const message = `${subject} no effect, so clients may have more access than intended: 'tidelog acl ls --ineffective' says why${lockout}`
   return [{ code: 'DENY_INEFFECTIVE', message }]
 }
 

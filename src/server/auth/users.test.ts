@@ -8,7 +8,10 @@ import { done, refused } from '../../cluster/outcome.ts'
 import type { SecurityState } from '../../cluster/security-state.ts'
 import { checkOptions } from '../../embed/options.ts'
 import { SecurityStore } from '../../engine/api/security-store.ts'
+import { ineffectiveDenyNotes } from '../../engine/health/ineffective-denies.ts'
 import { MetadataNotUploaded } from '../../node/stored-metadata.ts'
+import { operations } from '../../security/acl.ts'
+import { aclsOf } from '../../security/acl-spec.ts'
 import type { Logger } from '../logging/log.ts'
 import { readSettings } from '../settings/settings.ts'
 import { makeUsers } from './users.ts'
@@ -59,3 +62,44 @@ const storeOf = (state: SecurityState) =>
     () => state,
     async command => state.change(command, newestFeatureLevel),
   )
+
+it('the first user of a JAAS list becomes a super user only if super.users names nobody but ANONYMOUS', async () => {
+  const supersWith = async (named: string, more = {}) => {
+    const environment = {
+      TIDELOG_LISTENERS: 'SASL_PLAINTEXT://127.0.0.1:1',
+      TIDELOG_SASL_JAAS_CONFIG: 'PlainLoginModule required user_mailer="secret";',
+      TIDELOG_SUPER_USERS: named,
+      ...more,
+    }
+    const { settings } = readSettings({ flags: new Map(), environment, readFile: () => assert.fail() })
+    const { security } = new Metadata()
+    await makeUsers(storeOf(security), settings, pino({ level: 'silent' }))
+    return [...security.users].flatMap(([name, { isSuper }]) => (isSuper ? name : []))
+  }
+  assert.deepEqual(await supersWith('User:ANONYMOUS'), ['mailer'])
+  assert.deepEqual(await supersWith('User:CN=ada'), [])
+  assert.deepEqual(await supersWith('User:CN=ada', { TIDELOG_FIRST_USER: 'admin:secret' }), ['admin'])
+  const closed = { TIDELOG_ALLOW_EVERYONE_IF_NO_ACL_FOUND: 'false' }
+  await assert.rejects(supersWith('User:CN=ada', closed), /need a super user/)
+})
+
+it('a start gives effect to the stored denies for subnets, except those that could lock out an administrator', async () => {
+  const { security } = new Metadata()
+  const [read, alter, all] = [operations.READ, operations.ALTER, operations.ALL]
+  const deny = { user: '*', host: '10.1.0.0/16', isDenied: true }
+  const additions = [
+    { ...deny, operations: [read, alter], topic: 'orders' },
+    { ...deny, operations: [operations.DESCRIBE, alter, all], cluster: true },
+    { ...deny, operations: [read], topic: 'allowed', isDenied: false },
+  ].flatMap(aclsOf)
+  const store = storeOf(security)
+  await store.change({ do: 'changeAcls', removals: [], additions })
+  await makeUsers(store, checkOptions({}).settings, pino({ level: 'silent' }))
+  assert.deepEqual(
+    additions.map(acl => security.acls.matchesSubnet(acl)),
+    [true, true, true, false, false, false],
+  )
+  const known = { readsGroups: false, userPrefix: '' }
+  const [note] = ineffectiveDenyNotes(security, known, { superUsers: new Set(), takesCertificates: false })
+  assert.match(note!.message, /^2 deny ACLs .*Alter on the cluster/)
+})

@@ -18,6 +18,7 @@ import type { AuthenticationLog } from '../logging/authentication-log.ts'
 import type { Logger } from '../logging/log.ts'
 import { isSaslProtocol } from '../settings/kafka-listeners.ts'
 import type { Settings } from '../settings/types.ts'
+import { enforceSubnetDenies } from './subnet-denies.ts'
 import { unusableListeners } from './unusable-listeners.ts'
 
 interface UserDeps {
@@ -134,7 +135,10 @@ export async function credentialsOf(user: string, password: string) {
 export const namesUsers = ({ firstUser, jaasUsers = [], jaasFile }: Settings): boolean =>
   firstUser !== null || jaasUsers.length > 0 || (jaasFile?.users.length ?? 0) > 0
 
-/** Creates the users that the settings name, and warns of listeners at which still no client can authenticate. */
+/**
+ * The changes of access that a start makes before it admits clients. Creates the users that the settings name, and warns
+ * of listeners at which still no client can authenticate.
+ */
 export async function makeUsers(
   store: SecurityStore,
   settings: Settings,
@@ -142,6 +146,7 @@ export async function makeUsers(
   isNewCluster = false,
 ): Promise<void> {
   if (isNewCluster) mustHaveLogin(settings)
+  await enforceSubnetDenies(store, log)
   await makeFirstUser(store, settings, log)
   if (!(await putFileUsers(store, settings, log, isNewCluster))) await putJaasUsers(store, settings, log, false)
   for (const warning of unusableListeners(settings, store.state.users.size > 0))
@@ -196,7 +201,7 @@ function hasOtherLogin({ firstUser, jaasUsers, tls, listeners, broker }: Setting
 async function putAtStart(
   store: SecurityStore,
   credentials: Awaited<ReturnType<typeof credentialsOf>>,
-  how: { readonly isFirst: boolean; readonly isOfJaasFile?: boolean },
+  how: { readonly isFirst: boolean; readonly isOfJaasFile?: boolean; readonly hasNamedSuperUsers?: boolean },
   log: Logger,
 ): Promise<ChangeOutcome> {
   try {
@@ -248,8 +253,14 @@ async function putJaasUsers(
   for (const { name, password } of jaasUsers)
     if (!(await hasPassword(store.state.users.get(name), password)))
       credentials.push(...(await credentialsOf(name, password)))
-  if (credentials.length > 0) {
-    const { error, message } = await putAtStart(store, credentials, { isFirst: false, isOfJaasFile }, log)
+  if (credentials[0] !== undefined) {
+    const hasNamedSuperUsers = store.withholdsPromotion(broker.settings.access, credentials[0].user)
+    const { error, message } = await putAtStart(
+      store,
+      credentials,
+      { isFirst: false, isOfJaasFile, hasNamedSuperUsers },
+      log,
+    )
     // Another node has created other users.
     if (isOfJaasFile && error === 'DUPLICATE_RESOURCE') return false
     if (error !== 'NONE')

@@ -77,8 +77,7 @@ function lineOf(event: BrokerEvent): Line {
   if (event.event === 'note' || event.event === 'records lost' || event.event === 'share') return clusterLine(event)
   if (event.event === 'problem') return clusterLine(event)
   if (event.event === 'password kept') {
-    const logins = event.isForAll ? `${event.mechanism}, PLAIN and HTTP` : event.mechanism
-    const message = `a password was set for one mechanism, and the earlier one still works for ${logins}; 'tidelog user password' sets both`
+    const message = `a password was set for one mechanism, and the earlier one still works for ${event.mechanism}; 'tidelog user password' sets both`
     return { level: 'warn', component: 'security', message, fields: { user: shorten(event.user) } }
   }
   if (event.event === 'user promoted') {

@@ -1,7 +1,7 @@
 /**
  * The users that Kafka's PlainLoginModule lists in `sasl.jaas.config`, as `user_NAME="PASSWORD"`. They become users of
  * the cluster (`auth/users.ts`). Two things differ from Kafka: a user is not tied to one listener, and the cluster's
- * first user is a super user.
+ * first user is a super user unless `super.users` names others.
  */
 import type { FirstUser } from './first-user.ts'
 import type { Findings, GivenSetting } from './given-setting.ts'
@@ -29,7 +29,7 @@ export interface GivenJaas {
 }
 
 export interface JaasUsers {
-  /** The users from the JAAS config. The first one becomes the cluster's super user if no first user is configured. */
+  /** The users from the JAAS config. The first one is the cluster's first user, if no other is configured. */
   readonly users: readonly FirstUser[]
   /** The broker configs that these users imply. */
   readonly configs: readonly GivenSetting[]

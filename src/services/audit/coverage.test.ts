@@ -94,7 +94,7 @@ test('every Kafka API records an audit event with the user and the address, or i
   const protocols = [{ name: 'range', metadata: Buffer.alloc(0) }]
   const instance = { memberId: '', groupInstanceId: 'i' }
   const keys = { salt: Buffer.alloc(1), iterations: 4096, storedKey: Buffer.alloc(32), serverKey: Buffer.alloc(32) }
-  const credentials = [{ user: 'first', mechanism: 1, ...keys }]
+  const credentials = ['first', 'second'].map(user => ({ user, mechanism: 1, ...keys }))
   await timed(storage.security.change({ do: 'changeUsers', removals: [], credentials, isFirst: true }))
   const cases = [
     one(demoteUserApi, { user: 'first' }),

@@ -1,14 +1,20 @@
-/** Handles DescribePrincipals and DemoteUser. Any node serves them. A tenant's super user reaches only the tenant's users. */
+/**
+ * Handles DescribePrincipals, AddSuperUser and DemoteUser. Any node serves them. A tenant's super user reaches only the
+ * tenant's users.
+ */
 import { managedBy } from '../../broker/access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../../broker/access/api-permissions.ts'
+import { firstUserProblem, hasOtherAdministrator } from '../../broker/admin/lockout.ts'
+import { alterUsers } from '../../broker/handlers/scram-credentials.ts'
 import { auditDenial, audited } from '../../broker/request/audit.ts'
 import { internalHandler } from '../../broker/request/handler.ts'
 import { sharedListeners } from '../../cluster/shared-address.ts'
+import { promotesFirstUser } from '../../config/access-settings.ts'
 import { readsGroups, userPrefixOf } from '../../config/token-settings.ts'
 import { textOfAcl } from '../../security/acl.ts'
 import { principalOf, userOf } from '../../security/principal.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-import { demoteUserApi, describePrincipalsApi } from './messages.ts'
+import { addSuperUserApi, demoteUserApi, describePrincipalsApi } from './messages.ts'
 
 const nothing = {
   readsGroups: false,
@@ -19,7 +25,7 @@ const nothing = {
   earlierPasswords: [],
 }
 
-export const describePrincipals = internalHandler(describePrincipalsApi, async (_, { deps, principal }) => {
+export const describePrincipals = internalHandler(describePrincipalsApi, async ({ firstUser }, { deps, principal }) => {
   const rule = accessRules.describeAcls
   const managed = managedBy(deps.access, principal, rule)
   if (managed === null) return { errorCode: kafkaErrors[rule.refusal], ...nothing }
@@ -38,6 +44,8 @@ export const describePrincipals = internalHandler(describePrincipalsApi, async (
   const { acls } = deps.storage.security.state
   const ignored = [...acls.all()].filter(acl => acls.ignoresSubnet(acl) && managed.whyNotAcl(acl) === null)
   const { namesSuperUsers = false } = settings.access
+  const namesAdministrators = !promotesFirstUser(settings.access, false)
+  const isFirst = firstUser !== '' && namesAdministrators && deps.storage.security.state.users.size === 0
   return {
     errorCode: kafkaErrors.NONE,
     readsGroups: readsGroups(settings),
@@ -50,10 +58,26 @@ export const describePrincipals = internalHandler(describePrincipalsApi, async (
     ignoredSubnets: ignored.map(textOfAcl),
     hasSharedListener: sharedListeners(deps.storage.nodes()).length > 0,
     namesSuperUsers,
+    firstUserRefusal: (isFirst && firstUserProblem(deps, firstUser)) || '',
+    namesAdministrators,
   }
 })
 
 const coded = (error: KafkaErrorName, errorMessage: string | null) => ({ errorCode: kafkaErrors[error], errorMessage })
+
+const mayBeApplied = () => ({ errorMessage: 'the request failed; the change may still be applied' })
+
+/** Needs no more than a change of users does, which can already set the password of any super user. */
+export const addSuperUser = internalHandler(
+  addSuperUserApi,
+  async ({ name, upsertions }, context) => {
+    const request = { deletions: [], upsertions: upsertions.map(one => ({ ...one, name })) }
+    const [result = coded('INVALID_REQUEST', 'a user needs a password')] = (await alterUsers(request, context, true))
+      .results
+    return { errorCode: result.errorCode, errorMessage: result.errorMessage }
+  },
+  mayBeApplied,
+)
 
 export const demoteUser = internalHandler(
   demoteUserApi,
@@ -71,16 +95,24 @@ export const demoteUser = internalHandler(
     if (!(await storage.catchUp())) return coded('REQUEST_TIMED_OUT', 'no majority of the nodes responds; try again')
     const stored = storage.security.state.users.get(user)
     if (stored === undefined) return coded('RESOURCE_NOT_FOUND', 'there is no such user')
-    const { superUsers, namesSuperUsers: hasNamedSuperUsers = false } = deps.configs.settings.access
-    if (superUsers.has(principalOf(user)))
+    const { access } = deps.configs.settings
+    if (access.superUsers.has(principalOf(user)))
       return coded('INVALID_REQUEST', 'super.users names this user; remove it there on every node first')
     if (!stored.isSuper) return coded('NONE', null)
-    if (!hasNamedSuperUsers && storage.security.state.isLastSuperUser(user))
-      return coded('INVALID_REQUEST', 'the last super user stays, unless authorizer.class.name and super.users are set')
+    const isOfTenant = storage.security.state.tenants.ofUser(user) !== undefined
+    const hasNamedSuperUsers =
+      !promotesFirstUser(access, isOfTenant) &&
+      (isOfTenant || hasOtherAdministrator(deps, [...storage.security.state.users.keys()]))
+    if (!hasNamedSuperUsers && storage.security.state.isLastSuperUser(user)) {
+      const unless = isOfTenant
+        ? 'authorizer.class.name and super.users are set'
+        : 'a principal of super.users can log in'
+      return coded('INVALID_REQUEST', `the last super user stays, unless ${unless}`)
+    }
     const command = { do: 'changeUsers', removals: [], credentials: [], isFirst: false } as const
     const demoting = storage.security.change({ ...command, hasNamedSuperUsers, demotions: [user] })
     const { error, message } = await audited(context, demoting, [{ event: 'user demoted', user }])
     return coded(error, message)
   },
-  () => ({ errorMessage: 'the request failed; the change may still be applied' }),
+  mayBeApplied,
 )

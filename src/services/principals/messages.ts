@@ -2,12 +2,23 @@
 
 import { toolApi } from '../../engine/api/peer-api.ts'
 import { type Acl, textOfAcl } from '../../security/acl.ts'
-import { array, bool, int16, nullableString, string, struct, tagged } from '../../wire/messages/schema.ts'
+import {
+  array,
+  bool,
+  bytes,
+  int8,
+  int16,
+  int32,
+  nullableString,
+  string,
+  struct,
+  tagged,
+} from '../../wire/messages/schema.ts'
 
 export const describePrincipalsApi = toolApi(
   20_232,
   'DescribePrincipals',
-  {},
+  { firstUser: tagged(0, 0, string, '') },
   {
     errorCode: int16,
     readsGroups: bool,
@@ -22,13 +33,26 @@ export const describePrincipalsApi = toolApi(
     /** The ACLs whose subnets an earlier release stored, as `textOfAcl` writes them. */
     ignoredSubnets: tagged(1, 0, array(string), []),
     hasSharedListener: tagged(2, 0, bool, false),
-    /** Whether the node's configs name the super users, so that it promotes no first user. */
+    /** Whether the node promotes no first user, neither of the cluster nor of a tenant. */
     namesSuperUsers: tagged(3, 0, bool, false),
     /** Always empty. */
     subnetRefusal: tagged(4, 0, string, ''),
-    /** Why the cluster's first user would be refused now. Empty if it would not. */
+    /** Why `firstUser` would be refused as the cluster's first user. Empty if it would not. */
     firstUserRefusal: tagged(5, 0, string, ''),
+    /** Whether the node does not promote the cluster's first user. */
+    namesAdministrators: tagged(6, 0, bool, false),
   },
+)
+
+/** Creates a user that is a super user. The fields are those of AlterUserScramCredentials. */
+export const addSuperUserApi = toolApi(
+  20_234,
+  'AddSuperUser',
+  {
+    name: string,
+    upsertions: array(struct({ mechanism: int8, iterations: int32, salt: bytes, saltedPassword: bytes })),
+  },
+  { errorCode: int16, errorMessage: nullableString },
 )
 
 export const demoteUserApi = toolApi(

@@ -119,7 +119,7 @@ export const accessRoutes: Routes = {
   'POST /api/v1/users': {
     id: 'createUser',
     summary: 'Create a user',
-    description: `${needsAlter} Needs TLS or loopback. The first user turns authentication on. It is a super user, unless both authorizer.class.name and super.users are set.`,
+    description: `${needsAlter} Needs TLS or loopback. The first user turns authentication on. It is a super user, unless super.users names the administrators; it is refused if none of them could log in.`,
     body: object({ name: string(), password: string() }),
     response: empty,
     action: 'create user',

@@ -55,6 +55,7 @@ export const eventsOfApis: Readonly<Record<string, Declared>> = {
   DeleteAcls: ['acl deleted'],
   AlterClientQuotas: ['quota changed'],
   AlterUserScramCredentials: ['user created', 'user changed', 'user deleted', 'user promoted'],
+  AddSuperUser: ['user created', 'user promoted'],
   DemoteUser: ['user demoted'],
   RetryDeadLetters: ['dead jobs retried'],
   RetryDeadJob: ['job retried'],
