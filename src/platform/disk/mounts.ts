@@ -1,13 +1,15 @@
 /** Inspects the mount options of the volume that holds a folder. */
 import { readFile, realpath } from 'node:fs/promises'
 
+export const mountInfoPath = '/proc/self/mountinfo'
+
 /**
  * Whether locks taken here are invisible to other machines that mount the same volume: NFS with `nolock` or
  * `local_lock`, or SMB with `nobrl`.
  */
 export async function hasLocalOnlyLocks(path: string): Promise<boolean> {
   try {
-    return areLocksLocal(await readFile('/proc/self/mountinfo', 'utf8'), await realpath(path))
+    return areLocksLocal(await readFile(mountInfoPath, 'utf8'), await realpath(path))
   } catch {
     // Not Linux, or the mount table is not readable.
     return false
@@ -21,8 +23,13 @@ const localLockOptions: Readonly<Record<string, RegExp>> = {
   smb3: /(^|,)nobrl(,|$)/,
 }
 
-/** `mountInfo` has the format of /proc/self/mountinfo. */
 export function areLocksLocal(mountInfo: string, path: string): boolean {
+  const { type, options } = mountOf(mountInfo, path)
+  return localLockOptions[type]?.test(options) ?? false
+}
+
+/** The mount that holds `path`. `mountInfo` has the format of /proc/self/mountinfo. */
+export function mountOf(mountInfo: string, path: string) {
   let nearest = { mountPoint: '', type: '', options: '' }
   for (const line of mountInfo.split('\n')) {
     const [before = '', after = ''] = line.split(' - ')
@@ -33,7 +40,7 @@ export function areLocksLocal(mountInfo: string, path: string): boolean {
     const [type = '', , options = ''] = after.split(' ')
     nearest = { mountPoint, type, options }
   }
-  return localLockOptions[nearest.type]?.test(nearest.options) ?? false
+  return nearest
 }
 
 /** mountinfo escapes spaces and similar characters in octal, as in `\040`. */

@@ -36,7 +36,10 @@ function read(file: string, flags: Readonly<Record<string, string>> = {}) {
   return readSettings({
     flags: new Map(all.map(([name, text]) => [name, [text]])),
     environment: {},
-    readFile: () => Buffer.from(file),
+    readFile: path => {
+      if (path === 'server.properties') return Buffer.from(file)
+      throw Object.assign(new Error('no such file'), { code: 'ENOENT' })
+    },
   })
 }
 
@@ -58,7 +61,7 @@ describe("Kafka's own server.properties", () => {
       listeners ?? '',
       /^listeners in .*, line 5: only the port 9092 is used; .*--host with --insecure-listen$/,
     )
-    assert.match(folders ?? '', /^log\.dirs in .*, line 15: not used; .*--data-dir$/)
+    assert.match(folders ?? '', /^log\.dirs in .*, line 15: not used, because it is Kafka's sample path; .* \.\/data$/)
     assert.match(unused ?? '', /^settings without effect: .*num\.io\.threads.*process\.roles/)
     assert.deepEqual(more, [])
   })

@@ -3,7 +3,7 @@
  * options, and some describe Kafka components that do not exist here. Users can bring their file without deleting
  * either kind.
  */
-import type { Findings, GivenSetting } from './given-setting.ts'
+import type { GivenSetting } from './given-setting.ts'
 
 /** Configs that concern only Kafka's own processes. The last ones are from Kafka 3 and from Confluent. */
 const ofKafkaOnly = new RegExp(
@@ -13,7 +13,7 @@ const ofKafkaOnly = new RegExp(
 )
 
 /** Returns the settings without those that only Kafka has, whose names are added to `ignored`. */
-export function fromKafka(settings: readonly GivenSetting[], findings: Findings, ignored: string[]): GivenSetting[] {
+export function fromKafka(settings: readonly GivenSetting[], ignored: string[]): GivenSetting[] {
   const textOf = (name: string) => settings.findLast(setting => setting.name === name)?.text
   const isGiven = (name: string) => textOf(name) !== undefined
   return settings.flatMap((setting): GivenSetting[] => {
@@ -23,12 +23,6 @@ export function fromKafka(settings: readonly GivenSetting[], findings: Findings,
       return []
     }
     switch (name) {
-      case 'log.dir':
-      case 'log.dirs':
-        findings.warnings.push(
-          `${place}: not used; this broker keeps its data in --data-dir${text.includes(',') ? ', which can be repeated for several disks' : ''}`,
-        )
-        return []
       case 'node.id':
         return isGiven('node-id') ? [] : [{ name: 'node-id', text, place, isKafkas: true }]
       case 'controller.quorum.voters':

@@ -14,12 +14,14 @@ export interface OptionDefinition {
   readonly help: string
 }
 
+export const defaultDataDir = './data'
+
 /** Every option except the broker configs, in the order of the help. */
 export const optionTable = [
   {
     name: 'data-dir',
     value: 'DIR',
-    default: './data',
+    default: defaultDataDir,
     help: 'the data directory; repeat the flag to run one node for each disk',
   },
   {

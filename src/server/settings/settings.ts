@@ -26,6 +26,7 @@ import { fromKafka } from './kafka-file.ts'
 import { type ListenerConfig, listenerConfigs, readKafkaListeners } from './kafka-listeners.ts'
 import { derivedListeners, withoutUnknownVariables } from './kafka-variables.ts'
 import { checkListenerSettings, isOfListener, ownSettingsOf } from './listener-settings.ts'
+import { dataDirFromLogDirs, isLogDirs } from './log-dirs.ts'
 import { withinMemory } from './memory-limit.ts'
 import { logLevels, type OptionDefinition, optionTable } from './option-table.ts'
 import { shardsMax } from './shards.ts'
@@ -63,10 +64,15 @@ export function readSettings(sources: SettingSources): { readonly settings: Sett
   const ignored: string[] = []
   const names = [...optionNames, ...brokerConfigNames()]
   const flags = givenByFlags(sources.flags)
-  const variables = fromKafka(readEnvironment(sources.environment, names, findings), findings, ignored)
-  const environment = withoutUnknownVariables(variables, names, findings)
+  const variables = fromKafka(readEnvironment(sources.environment, names, findings), ignored)
+  const environment = withoutUnknownVariables(
+    variables.filter(one => !isLogDirs(one)),
+    names,
+    findings,
+  )
   const path = [...environment, ...flags].findLast(({ name }) => name === 'config')?.text
-  const file = path === undefined ? [] : fromKafka(readConfigFile(path, sources, findings), findings, ignored)
+  const wholeFile = path === undefined ? [] : fromKafka(readConfigFile(path, sources, findings), ignored)
+  const file = wholeFile.filter(one => !isLogDirs(one))
   const known = new Set(names.filter(name => name !== 'config'))
   const isKnown = (name: string) => known.has(name) || isOfListener(name)
   for (const { name, place } of file) {
@@ -79,6 +85,7 @@ export function readSettings(sources: SettingSources): { readonly settings: Sett
   const knownInFile = file.filter(({ name }) => isKnown(name))
   const derived = derivedListeners([...knownInFile, ...environment, ...flags].map(asOption))
   const places = [
+    dataDirFromLogDirs(wholeFile, [...variables, ...flags], sources, findings),
     flags,
     [...derived, ...environment],
     knownInFile,
