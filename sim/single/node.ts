@@ -262,7 +262,7 @@ export function settingsOf(tuning: NodeTuning, acceptDataLoss: boolean): EngineS
     retentionCheckMs: tuning.retentionCheckMs,
     compaction: tuning.compaction ?? { ...compactionSettings, isOn: false },
     ...(tuning.tiering === undefined ? {} : { tiering: tuning.tiering }),
-    erasure: tuning.eraseWithinMs === undefined ? undefined : { withinMs: tuning.eraseWithinMs, isAskedFor: true },
+    erasure: tuning.eraseWithinMs === undefined ? undefined : { withinMs: tuning.eraseWithinMs },
     producerIdExpirationMs: dayMs,
     topicSettings: configs =>
       topicSettings(

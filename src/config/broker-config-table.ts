@@ -467,7 +467,7 @@ const otherConfigs = [
     type: 'long',
     default: '86400000',
     min: 1000,
-    doc: 'The time within which the bytes of a deleted record leave the disk and the object store. Only if this config is set, even to its default, does that cover trimmed records in a segment that has later ones.',
+    doc: 'The time within which the bytes of a deleted record leave the disk and the object store.',
   },
   {
     name: 'tidelog.fetch.threads',

@@ -2,8 +2,6 @@
 export interface ErasureSettings {
   /** `tidelog.erase.within.ms`. */
   readonly withinMs: number
-  /** Whether the operator has set that config. Only then are trimmed segments rewritten, or the feature level raised. */
-  readonly isAskedFor: boolean
 }
 
 /**
@@ -11,6 +9,12 @@ export interface ErasureSettings {
  * that wait, which leaves a quarter of the time for the work.
  */
 export const erasureWaitMs = (withinMs: number): number => withinMs / 4
+
+/**
+ * How long a trim waits for the rewrite of its segment. That stage costs the most, and later trims may delete the whole
+ * segment meanwhile. Only the journal's stage waits after it, for half its usual time.
+ */
+export const rewriteWaitMs = (withinMs: number): number => (withinMs * 5) / 8
 
 /** For how long after a node's backup those of the other nodes are expected to begin: 15 minutes by default. */
 export const backupsApartMs = (withinMs: number): number => withinMs / 96

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { crc32c } from '../base/crc32c.ts'
 import { TidelogError } from '../base/errors.ts'
-import { compaction } from '../base/feature-levels.ts'
 import type { Offset } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import type { TimedCluster } from '../broker/testing/timed-cluster.ts'
@@ -54,20 +53,6 @@ test('erasing the deleted records of the newest sealed segment keeps producer st
   await world.until('another node leads', () => world.leader() > 0)
   await world.write(batch)
   assert.equal(world.partition(world.leader()).highWatermark, 1, 'the retry is a duplicate')
-})
-
-test('without tidelog.erase.within.ms, health reports deleted records that are still on disk', async () => {
-  await using world = await erasing(3, { erasure: { withinMs, isAskedFor: false } })
-  await world.create(3)
-  await world.append('a', secret)
-  const trimmedMs = world.time.nowMs()
-  await trim(world)
-  await world.wait(withinMs - 1000)
-  assert.deepEqual(lateNotes(world, 1), [])
-  await world.wait(2000)
-  assert.ok(world.cluster.node(1).engine.node.metadata.featureLevel < compaction)
-  assert.match(`${lateNotes(world, 1)}`, /^node 1 still has records .* set tidelog.erase.within.ms on all nodes/)
-  assert.ok((erasedThrough(world, 1) ?? 0) <= trimmedMs)
 })
 
 test('a returning node erases its replicas that were moved to other nodes while it was down', async () => {

@@ -9,10 +9,9 @@
  * stages had at the previous check.
  */
 
-import { compaction } from '../base/feature-levels.ts'
 import type { Offset } from '../base/ids.ts'
 import { isDiskless, type Partition as PartitionRecord } from '../chain/segment.ts'
-import { type ErasureSettings, erasureWaitMs } from '../config/erasure-settings.ts'
+import { type ErasureSettings, erasureWaitMs, rewriteWaitMs } from '../config/erasure-settings.ts'
 import type { Clock } from '../io/clock.ts'
 import { ServiceLifetime } from '../io/lifetime.ts'
 import { Turns } from '../io/turns.ts'
@@ -88,7 +87,6 @@ export class Eraser implements Erasure {
   #floorMs = unknownMs
   /** The erasure progress on disk when the running backup began, or Infinity. A backup keeps the files of that time. */
   #backupSinceMs = Number.POSITIVE_INFINITY
-  #lacksLevel = false
   #startedMs = Number.POSITIVE_INFINITY
   #checks = 0
   #journalCheck: Promise<void> | null = null
@@ -98,7 +96,7 @@ export class Eraser implements Erasure {
     this.#lifetime = new ServiceLifetime(deps.clock)
     this.waitMs = erasureWaitMs(deps.settings.withinMs)
     this.checkMs = Math.min(deps.settings.withinMs / checksPerDeadline, checkMsMax)
-    this.#trimmed = new TrimmedRecords(deps, this.#lifetime, this.waitMs)
+    this.#trimmed = new TrimmedRecords(deps, this.#lifetime, rewriteWaitMs(deps.settings.withinMs))
   }
 
   start(): void {
@@ -136,7 +134,7 @@ export class Eraser implements Erasure {
   notes(): ClusterNote[] {
     const { clock, node, settings, store, hasStore } = this.#deps
     const isLate = (sinceMs: number) => clock.monotonicMs() - Math.max(sinceMs, this.#startedMs) > settings.withinMs
-    const { peer, metadata, isLeader } = node()
+    const { peer, isLeader } = node()
     const ofTrim = (place: Place) =>
       isLate(this.#oldestTrims[place].sinceMs)
         ? `the trimmed part of a segment of ${this.#oldestTrims[place].name} waits for other nodes, for disk space, for the object store or for backups; the log of the node that compacts it names any failure`
@@ -148,9 +146,7 @@ export class Eraser implements Erasure {
       const trim = ofTrim('disk')
       if (trim !== null) return trim
       if (!isLate(this.#onDisk.sinceMs)) return 'its journal waits for disk space, or for other nodes'
-      return this.#lacksLevel
-        ? `the cluster's feature level is ${metadata.featureLevel}; set tidelog.erase.within.ms on all nodes, which allows a rise to ${compaction}`
-        : 'their segments wait for other nodes, for disk space or for file.delete.delay.ms'
+      return 'their segments wait for other nodes, for disk space or for file.delete.delay.ms'
     }
     const late = 'still has records that were deleted more than tidelog.erase.within.ms ago'
     const messages: string[] = []
@@ -171,8 +167,11 @@ export class Eraser implements Erasure {
   }
 
   async #check(): Promise<void> {
-    const { clock, node, store } = this.#deps
-    const dueMs = clock.monotonicMs() - (++this.#checks === catchUpChecks ? 0 : this.waitMs)
+    const { clock, node, store, settings } = this.#deps
+    // Records that have waited for a rewrite have less time left for the journal.
+    const isOld = clock.monotonicMs() - store.eraser.sinceMs >= rewriteWaitMs(settings.withinMs)
+    const waitMs = isOld ? this.waitMs / 2 : this.waitMs
+    const dueMs = clock.monotonicMs() - (++this.#checks === catchUpChecks ? 0 : waitMs)
     // Not awaited: a journal that waits for its disk must not hold up the partitions.
     this.#journalCheck ??= store.eraser.check(dueMs).finally(() => {
       this.#journalCheck = null
@@ -181,7 +180,7 @@ export class Eraser implements Erasure {
   }
 
   async #scan(): Promise<void> {
-    const { clock, node, replicas, topics, store, compactor, settings, mixedObjects, isBackingUp } = this.#deps
+    const { clock, node, replicas, topics, store, compactor, mixedObjects, isBackingUp } = this.#deps
     const floorMs = Math.min(clock.monotonicMs(), ...Array.from(this.#logs, sinceMs => sinceMs()))
     const onDisk: number[] = []
     const inStore: Key[] = []
@@ -202,7 +201,7 @@ export class Eraser implements Erasure {
         const deletedMs = Math.min(this.#floorMs, this.#trimmed.sinceMsOf(partition))
         for (const { id, base, nextOffset, bytes } of partition.log.replicas) {
           if (base >= record.logStartOffset) break
-          const isReplaced = settings.isAskedFor && !record.chain.some(segment => segment.id === id)
+          const isReplaced = !record.chain.some(segment => segment.id === id)
           if (isReplaced || isDeleted(record, nextOffset, bytes)) onDisk.push(id)
           if (!isReplaced) floors.set(id, deletedMs)
         }
@@ -210,7 +209,7 @@ export class Eraser implements Erasure {
           inStore.push(segment)
           floors.set(segment, deletedMs)
         }
-        if (settings.isAskedFor) this.#trimmed.note(trims, { topic, partition, id }, record, this.#floorMs)
+        this.#trimmed.note(trims, { topic, partition, id }, record, this.#floorMs)
         const kept = segmentToEmpty(node().metadata, record)
         if (kept !== null && kept.createdAtMs <= openedBeforeMs) toEmpty.push({ topic, partition, id })
         await partition.releaseDeleted(openedBeforeMs).catch(error => {
@@ -219,8 +218,7 @@ export class Eraser implements Erasure {
       }
     }
     const { metadata } = node()
-    this.#lacksLevel = toEmpty.length > 0 && metadata.featureLevel < compaction && !settings.isAskedFor
-    compactor.eraseSoon(this.#lacksLevel ? [] : toEmpty, trims.due)
+    compactor.eraseSoon(toEmpty, trims.due)
     this.#trimmed.read(trims, this.#deps.fail)
     for (const { id, isDeleting } of metadata.topics.values()) if (isDeleting) inStore.push(id)
     this.#backupSinceMs = isBackingUp() ? this.#sinceMs('disk') : Number.POSITIVE_INFINITY

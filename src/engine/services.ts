@@ -32,7 +32,7 @@ import { MinInsyncUpdater, type MinInsyncUpdaterDeps } from './min-insync-update
 import type { OpenTopicRegistry } from './open-topics.ts'
 import { RetentionPause, type RetentionPauseDeps } from './recovery/retention-pause.ts'
 import { RetentionScheduler } from './retention-scheduler.ts'
-import { lostObjects } from './rewriting/lost-objects.ts'
+import { lostObjects, recoverErased } from './rewriting/lost-objects.ts'
 import { SegmentMerger } from './rewriting/merger.ts'
 import type { SegmentRewriteDeps } from './rewriting/rewrite.ts'
 import type { EngineHooks, EngineIo, EngineSettings } from './settings.ts'
@@ -262,6 +262,7 @@ function openTiering(deps: BackgroundServicesDeps): Tiering | null {
     storeUrl,
     readerUrl,
     lostObjects,
+    recoverErased,
     older: { isKnown: identity.isOlder, note: deps.noteOlder, isAccepted: settings.log.acceptDataLoss },
     saveMetadata,
     clock,

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TidelogError } from '../base/errors.ts'
-import { compaction } from '../base/feature-levels.ts'
 import type { Offset } from '../base/ids.ts'
 import type { TimedCluster } from '../broker/testing/timed-cluster.ts'
 import { isReleased, isUploaded } from '../chain/segment.ts'
+import { brokerConfigs } from '../config/configs.ts'
 import { compress } from '../platform/compute/compress.ts'
 import { buildBatch } from '../wire/build-batch.ts'
 import { codecOfBatch, readBatchHeader } from '../wire/record-batch.ts'
@@ -176,12 +176,14 @@ test('deleted records are also erased from a compacted segment', async () => {
   assert.deepEqual([filesWith(world, secret), await world.read()], [[], ['1=y']])
 })
 
-test('constant DeleteRecords calls rewrite a segment at most four times per tidelog.erase.within.ms', async () => {
+test('constant DeleteRecords calls rewrite a segment less than twice per tidelog.erase.within.ms', async () => {
   await using world = await erasing(1)
   await world.create(1)
   const records = Array.from({ length: 200 }, (_, i) => ({ value: `<${i}>` }))
   await world.write(buildBatch(records, { baseTimestamp: world.time.nowMs() }))
   await world.seal()
+  // A trim before the eraser's first scan has no known age, and is erased at once.
+  await world.wait(withinMs / 16)
   const versions = new Set<number>()
   for (let start = 1; start <= 160; start++) {
     await trim(world, start)
@@ -190,7 +192,7 @@ test('constant DeleteRecords calls rewrite a segment at most four times per tide
     if (start > 80 && start % 16 === 0)
       assert.deepEqual([filesWith(world, `<${start - 81}>`), lateNotes(world, 1)], [[], []])
   }
-  assert.ok(versions.size - 1 > 4 && versions.size - 1 <= 8, `${versions.size - 1} rewrites`)
+  assert.ok(versions.size - 1 >= 2 && versions.size - 1 < 4, `${versions.size - 1} rewrites`)
   await untilMetricsPass(world, world.time.nowMs())
   const { id } = world.chain()[0]!
   await restart(world, 1)
@@ -266,12 +268,24 @@ test('no segment is rewritten to erase deleted records during a backup of a node
   assert.ok(world.time.monotonicMs() - endedMs >= withinMs / 96)
 })
 
-test('without tidelog.erase.within.ms, deleted records stay on disk and the feature level is unchanged', async () => {
-  await using world = await erasing(1, { erasure: { withinMs, isAskedFor: false } })
+test('deleted records are erased within a day if no config is set', async () => {
+  const { erasure } = brokerConfigs().settings
+  await using world = await erasing(1, { erasure: { ...erasure, withinMs } })
   await world.create(1)
   await trimInsideBatch(world)
-  await world.wait(withinMs + 500)
-  assert.notDeepEqual(filesWith(world, secret), [])
-  assert.deepEqual(lateNotes(world, 1), [])
-  assert.ok(world.cluster.node(1).engine.node.metadata.featureLevel < compaction)
+  await mustBeErased(world)
+  assert.equal(erasure.withinMs, 86_400_000)
+})
+
+test('a topic whose consumer trims what it has read, as Kafka Streams does, is rolled but not rewritten', async () => {
+  await using world = await erasing(1)
+  await world.create(1)
+  const lag = 12
+  for (let n = 0; n < 80; n++) {
+    await world.append('k', `<${n}>`)
+    await trim(world, Math.max(n - lag, 0))
+    await world.wait(withinMs / 40)
+    assert.ok(world.chain().every(({ sealReason }) => sealReason !== 'compaction'))
+  }
+  assert.deepEqual([filesWith(world, `<${80 - 40 - lag - 2}>`), lateNotes(world, 1)], [[], []])
 })

@@ -277,7 +277,7 @@ it('a link continues after the source has erased deleted records from the last c
 })
 
 it('a link continues after the target has erased trimmed records from the last copied batch', async () => {
-  await using w = await world({}, { erasure: { withinMs: 8000, isAskedFor: true }, retentionCheckMs: 250 })
+  await using w = await world({}, { erasure: { withinMs: 8000 }, retentionCheckMs: 250 })
   const logs = w.source.create('t', 2) as [SourceLog, SourceLog]
   for (const log of logs) log.write(['a', 'b'])
   await w.copy(logs[0])

@@ -194,7 +194,7 @@ describe('the command line', { concurrency: 2 }, () => {
       assert.match(trim.stderr, /^nothing was deleted; add --yes to delete 7 records of tides\n$/)
       assert.match(trim.stdout, /^PARTITION {2}START {2}NEW START {2}DELETED\n {8}0 .*\n {8}1 {6}0 {10}7 {8}7\n$/)
       const trimmed = await at.cli.run(['topic', 'trim', 'tides', '--before', '-3', '--yes'])
-      assert.match(trimmed.stderr, /deleted 7 records\nunless tidelog.erase.within.ms is set, their bytes stay/)
+      assert.match(trimmed.stderr, /deleted 7 records\n$/)
       assert.equal(await at.cli.text(['consume', 'tides', '-n', '1']), 'v8\n')
       assert.match((await at.cli.run(['group', 'rm', 'harbour', 'busy'])).stderr, /nothing was deleted/)
       await at.cli.text(['group', 'rm', 'harbour', 'busy', '--yes'])

@@ -368,6 +368,25 @@ for (const [kind, configs] of Object.entries({ released, replicated, diskless })
   })
 }
 
+for (const [kind, configs] of Object.entries({ released, diskless })) {
+  test(`a backup from between a trim and its erasure is restored without an operator (${kind})`, async () => {
+    using cluster = new BackedUp(16_000)
+    await cluster.begin(configs)
+    await cluster.write('aborted', '1', inTransaction(1))
+    await cluster.write('trimmed', '1')
+    await cluster.write('aborted', '2', inTransaction(1, 1))
+    await cluster.end(1, false)
+    await cluster.segments('a', 'b', 'c')
+    await cluster.finish(cluster.partition.deleteRecords(2 as Offset))
+    await cluster.backUp()
+    assert.notEqual(cluster.sealed[0]?.sealReason, 'compaction')
+    await cluster.trimAndErase(2)
+    if (kind === 'diskless') await cluster.run.pass(180_000)
+    await cluster.restore()
+    assert.equal(await cluster.whenHealthy(), 'a=1 b=1 c=1')
+  })
+}
+
 test('a partly erased segment is restored even if it ends a transaction that began in an earlier segment', async () => {
   using cluster = new BackedUp(8000)
   await cluster.begin({ 'retention.ms': '-1' })

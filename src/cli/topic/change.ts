@@ -2,7 +2,6 @@
 
 import { exitCodes } from '../../base/errors.ts'
 import { apis } from '../../wire/api-keys.ts'
-import { brokerConfigAt } from '../client/broker-connection.ts'
 import {
   type ClusterConnection,
   refuseInternal,
@@ -93,8 +92,6 @@ export async function trimTopic(
     if (flags.yes !== true) return note(`nothing was deleted; add --yes to delete ${counted(sum, 'record')} of ${name}`)
     await attempt(`trim topic ${name}`, () => cluster.withRetries(() => deleteRecords(cluster, name, partitions)))
     note(`topic ${name}: deleted ${counted(sum, 'record')}`)
-    if (!(await erasesTrims(cluster)))
-      note(`unless ${eraseConfig} is set, their bytes stay in a segment that has later records, and in its backups`)
   })
 }
 
@@ -108,17 +105,6 @@ async function deleteRecords(cluster: ClusterConnection, name: string, trims: re
       await cluster.call(apis.deleteRecords, { topics: [{ name, partitions }], timeoutMs: requestMsMax }, node)
     }),
   )
-}
-
-const eraseConfig = 'tidelog.erase.within.ms'
-
-/** Whether the brokers erase the trimmed part of a segment. Assumed false if the config cannot be read. */
-async function erasesTrims({ addresses }: ClusterConnection): Promise<boolean> {
-  for (const address of addresses) {
-    const told = await brokerConfigAt(address, eraseConfig).catch(() => null)
-    if (told !== null) return told.isSet
-  }
-  return false
 }
 
 async function trimsOf(cluster: ClusterConnection, topic: TopicFacts, before: OffsetSpec): Promise<Trim[]> {

@@ -6,7 +6,6 @@
  *                                          └─► new files ──► sent to the replicas ─┘
  */
 import { TidelogError } from '../../base/errors.ts'
-import { merges } from '../../base/feature-levels.ts'
 import type { Offset } from '../../base/ids.ts'
 import {
   hasChecksum,
@@ -32,7 +31,6 @@ import { readValid, SegmentChecksummer } from '../../log/repair/rebuild-replica.
 import type { SealBody } from '../../log/segments/seal-file.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
-import { raiseLevel } from '../api/propose-at-level.ts'
 import { beginMerge, type SegmentRewrite, type SegmentRewriteDeps } from '../rewriting/rewrite.ts'
 import { UploadedSegmentReader } from '../rewriting/store-reads.ts'
 import { isTopicUnchanged } from '../tiering/deps.ts'
@@ -114,9 +112,6 @@ export class SegmentTrimmer {
     const check = () => this.#lifetime.check()
     const first = old.sealReason === 'compaction' ? await firstRecordOf(this.#deps, id, old, check) : old.base
     if (first === null || first >= start) return first
-    // This level also lets a tiered topic upload the result, even if it becomes tiered only later.
-    const refusal = await this.#lifetime.within(() => raiseLevel(node(), merges))
-    if (refusal?.ok === false) throw new TidelogError('REFUSED', refusal.message)
     const job = { ...led, old, start, isWanted: (now: Partition) => this.#mayReplace(led, old, now) }
     const run = { partition: id, segments: [old], isTieredMerge: !isDiskless(old) }
     const inStore = rewriting !== undefined && isUploaded(old) ? beginMerge(rewriting, run) : null

@@ -17,9 +17,10 @@ import {
   uploadedBytes,
 } from '../../chain/segment.ts'
 import { SegmentDeleted } from '../../log/compaction/round.ts'
-import { mayLackMarkers } from '../../log/compaction/trimmed-batches.ts'
+import { lacksOnlyTrimmed, mayLackMarkers } from '../../log/compaction/trimmed-batches.ts'
 import { openAmong } from '../../log/producers/transactions.ts'
 import { ByteRateLimiter } from '../../objects/byte-rate-limiter.ts'
+import { orNull } from '../../objects/coordinator-logs.ts'
 import { byPartition, isNeeded, missingRanges, type ReferencedRange, segmentToRead } from '../../objects/inventory.ts'
 import type { LostObjects } from '../api/services.ts'
 import { type RecoveryDeps, recoverObjects, replacementsIn } from '../tiering/object-recovery.ts'
@@ -32,11 +33,39 @@ export async function lostObjects(deps: RecoveryDeps, partitions: readonly Parti
   const { node, clusterId } = deps
   const isUnreadable = (one: ReferencedRange) => isNeeded(node().metadata, one)
   const missing = await missingRanges(rewriteStore(deps), clusterId, node().metadata, partitions)
-  const ranges = await recoverObjects(deps, missing.filter(isUnreadable))
+  const ranges = await recoverErased(deps, await recoverObjects(deps, missing.filter(isUnreadable)))
   if (missing.filter(isUnreadable).length > ranges.length) throw changing()
   const lost: LostObjects[] = []
   for (const some of byPartition(ranges)) for await (const one of lostIn(deps, some)) lost.push(one)
   return lost
+}
+
+/**
+ * Replaces each segment that erasure rewrote after the backup, if the backup already knew the trim. No record is lost
+ * then, so no operator is needed. Returns the ranges that are still missing.
+ */
+export async function recoverErased(
+  deps: RecoveryDeps,
+  missing: readonly ReferencedRange[],
+): Promise<ReferencedRange[]> {
+  for (const ranges of byPartition(missing)) {
+    const first = ranges[0] as ReferencedRange
+    const { metadata } = deps.node()
+    const segment = segmentToRead(metadata, first)
+    const start = metadata.partition(first.partition)?.logStartOffset as Offset
+    if (segment === undefined || segment.base >= start || isGivenUp(segment)) continue
+    const span = { ...segment, end: segment.end as Offset }
+    const replacements = replacementsIn(deps, first.partition)
+    const [cover] = await replacements.coversOf(span)
+    if (cover === undefined) continue
+    const isWhole = async () => {
+      for await (const { batches } of replacements.batchesOf(span, cover))
+        if (!(await lacksOnlyTrimmed(batches, start, deps.compute))) return false
+      return true
+    }
+    if (await orNull(isWhole())) await keepCompacted(deps, first, segment, replacements.batchesOf(span, cover))
+  }
+  return missing.filter(one => isNeeded(deps.node().metadata, one))
 }
 
 const changing = () => new TidelogError('OVERLOADED', 'a segment with missing objects is changing')

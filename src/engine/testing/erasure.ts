@@ -10,7 +10,7 @@ export const tiered = { 'remote.log.manager.task.interval.ms': '100', 'tidelog.s
 
 export function erasing(count: number, { set, ...more }: EngineClusterOptions = {}) {
   return timedCluster(count, {
-    erasure: { withinMs, isAskedFor: true },
+    erasure: { withinMs },
     retentionCheckMs: 250,
     set: { 'log.segment.delete.delay.ms': '100', 'log.cleaner.backoff.ms': '250', ...set },
     ...more,

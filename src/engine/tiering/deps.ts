@@ -45,7 +45,7 @@ export interface TieringDeps {
   /** Proposes a metadata command, and first raises the cluster's feature level if the command needs that. */
   readonly propose: (command: Command) => Promise<Outcome>
   readonly replicas: LocalReplicas
-  readonly compute: Pick<Compute, 'fileSum'>
+  readonly compute: Pick<Compute, 'fileSum' | 'compress' | 'decompress'>
   readonly logs: LogStore
   readonly topics: () => readonly Topic[]
   /** Access to the replicas on other nodes. Returns null if there are no other nodes. */

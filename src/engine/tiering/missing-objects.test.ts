@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { MissingObjectDetector } from './missing-objects.ts'
-import type { RecoveryDeps } from './object-recovery.ts'
+import { recoverErased } from '../rewriting/lost-objects.ts'
+import { type DetectorDeps, MissingObjectDetector } from './missing-objects.ts'
 import { MemoryStore } from './testing/tiering.ts'
 
 test('health starts the check for missing objects once a controller learns that it is stateless', async () => {
@@ -12,7 +12,7 @@ test('health starts the check for missing objects once a controller learns that 
     lifetime: { sleep: () => new Promise(() => {}) },
     storeFor: () => ({}),
     isOpen: () => true,
-  } as unknown as RecoveryDeps)
+  } as unknown as DetectorDeps)
   await missing.check()
   metadata.isStateless = true
   assert.equal(missing.problems()[0]?.code, 'CATCHING_UP')
@@ -39,9 +39,10 @@ test('an object counts as missing only if a quorum confirms the metadata that re
       lifetime: { sleep: () => new Promise(() => resolve()), within: (task: () => unknown) => task() },
       nextRepairName: () => ({ nodeId: 1, incarnation: 1, number: 2 }),
       storeFor: () => new MemoryStore(),
+      recoverErased,
       report: () => (isReported = true),
       isOpen: () => true,
-    } as unknown as RecoveryDeps)
+    } as unknown as DetectorDeps)
     await Promise.race([missing.check(), checked])
     assert.deepEqual(
       [missing.problems()[0]?.code, isReported],

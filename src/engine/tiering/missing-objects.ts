@@ -21,13 +21,18 @@ import { isUndecided } from '../api/faults.ts'
 import { confirmMetadata, type TieringTask } from './deps.ts'
 import { type RecoveryDeps, recoverObjects } from './object-recovery.ts'
 
+export interface DetectorDeps extends RecoveryDeps {
+  /** From `rewriting/lost-objects.ts`. */
+  readonly recoverErased: typeof recoverObjects
+}
+
 const idleMs = 250
 const retryMs = 2000
 const againMs = 10_000
 
 export class MissingObjectDetector implements TieringTask {
   readonly name = 'looking for missing objects'
-  readonly #deps: RecoveryDeps
+  readonly #deps: DetectorDeps
   /** The offset ranges whose objects are missing. Null until this node has run the check as the controller. */
   #missing: readonly ReferencedRange[] | null = null
   /** Those of `#missing` that this controller has searched for in vain. It does not search again. */
@@ -36,7 +41,7 @@ export class MissingObjectDetector implements TieringTask {
   #checkedIn = { era: 0, nextSegmentId: 0 }
   #watching: Promise<void> | null = null
 
-  constructor(deps: RecoveryDeps) {
+  constructor(deps: DetectorDeps) {
     this.#deps = deps
   }
 
@@ -132,7 +137,8 @@ export class MissingObjectDetector implements TieringTask {
     const { node, isOpen, report } = this.#deps
     const due = this.#referenced.filter(one => !this.#lost.has(nameOf(one)))
     if (due.length === 0) return
-    const lost = await recoverObjects({ ...this.#deps, isOpen: () => isOpen() && node().isLeader }, due)
+    const deps = { ...this.#deps, isOpen: () => isOpen() && node().isLeader }
+    const lost = await deps.recoverErased(deps, await recoverObjects(deps, due))
     for (const one of lost) this.#lost.add(nameOf(one))
     for (const what of missingLines(lost)) report({ event: 'archive problem', what })
   }

@@ -32,7 +32,7 @@ import { TieringDisablement } from './disablement.ts'
 import { draftRemoval } from './drafts.ts'
 import { LocalRetention } from './local-retention.ts'
 import { MetadataSnapshots, type MetadataSnapshotsDeps } from './metadata-snapshots.ts'
-import { MissingObjectDetector } from './missing-objects.ts'
+import { type DetectorDeps, MissingObjectDetector } from './missing-objects.ts'
 import type { RecoveryDeps } from './object-recovery.ts'
 import { RelayObjects } from './relay-objects.ts'
 import { ObjectScrubber } from './scrub.ts'
@@ -53,6 +53,7 @@ export interface TieringOptions
   readonly readerUrl: string
   readonly older: MetadataSnapshotsDeps['older']
   readonly lostObjects: (deps: RecoveryDeps, partitions: readonly PartitionId[]) => Promise<readonly LostObjects[]>
+  readonly recoverErased: DetectorDeps['recoverErased']
   readonly saveMetadata: () => Promise<void>
   /** Stops the process: the disk can no longer be trusted, or an invariant is broken. */
   readonly fail: (error: unknown) => void
@@ -133,7 +134,8 @@ export class Tiering {
       isOpen: () => this.snapshots.isOpen,
       onStored: (key, part) => this.reader.noteObject(key, [part]),
     })
-    this.#missing = new MissingObjectDetector({ ...this.deps, isOpen: () => this.snapshots.isOpen })
+    const { recoverErased } = options
+    this.#missing = new MissingObjectDetector({ ...this.deps, recoverErased, isOpen: () => this.snapshots.isOpen })
     this.#tasks = [
       this.#missing,
       new UploadAssigner(this.deps, this.uploader),

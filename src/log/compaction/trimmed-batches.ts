@@ -59,6 +59,14 @@ export async function firstRecordIn(batches: Buffer, codecs: Codecs): Promise<Of
   return null
 }
 
+/** Whether whole batches have every transaction marker, and a record at every other offset from `start` on. */
+export async function lacksOnlyTrimmed(batches: Buffer, start: Offset, codecs: Codecs): Promise<boolean> {
+  if (mayLackMarkers(batches)) return false
+  for (const { header } of batchesIn(await withoutTrimmed(batches, start, codecs)))
+    if (header.recordCount < endOf(header) - Math.max(header.baseOffset, start)) return false
+  return true
+}
+
 /** Whether compaction may have removed a transaction marker from whole batches. It leaves a batch without a time. */
 export function mayLackMarkers(batches: Buffer): boolean {
   for (const { header } of batchesIn(batches))

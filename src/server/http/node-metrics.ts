@@ -253,7 +253,7 @@ export const nodeMetrics: readonly Metric[] = [
   {
     name: 'tidelog_erased_through_timestamp_seconds',
     type: 'gauge',
-    help: 'The node’s disk, or the store, has no record that was deleted before this time, in seconds since 1970. Unless tidelog.erase.within.ms is set, trimmed records in a segment that has later ones do not count. Absent after a start or after taking over a coordinator, until the node has checked that.',
+    help: 'The node’s disk, or the store, has no record that was deleted before this time, in seconds since 1970. Absent after a start or after taking over a coordinator, until the node has checked that.',
     labels: ['place'],
     tell: ({ figures }) =>
       Object.entries(figures.erasedThrough).flatMap(([place, ms]) =>

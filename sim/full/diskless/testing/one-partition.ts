@@ -126,7 +126,7 @@ export class Cluster implements Disposable {
   /** What a consumer of committed records is shown. */
   async committed(): Promise<string> {
     const shown: string[] = []
-    for (let from = 0; from < this.partition.highWatermark; ) {
+    for (let from: number = this.partition.logStartOffset; from < this.partition.highWatermark; ) {
       const want = wantedFrom(this.partition, from as Offset, 1 << 20, { isCommitted: true })
       const [found] = await this.finish(readInOrder([want], 1 << 20, new Set([0])))
       assert.equal(found?.error, 'NONE')
