@@ -302,7 +302,7 @@ export const topicConfigTable = [
     default: '1',
     min: 1,
     synonyms: [same('min.insync.replicas', '1')],
-    doc: 'The minimum number of in-sync replicas for a write with acks=all. If not set: a majority with three or more replicas, otherwise 1.',
+    doc: 'The minimum number of in-sync replicas for a write with acks=all or acks=1. If not set: a majority with three or more replicas, otherwise 1.',
   },
   {
     name: 'preallocate',
@@ -416,6 +416,13 @@ export const topicConfigTable = [
     default: 'false',
     synonyms: [],
     doc: 'Whether the audit trail records which clients read the topic.',
+  },
+  {
+    name: 'tidelog.embedded.log',
+    type: 'string',
+    default: '',
+    synonyms: [],
+    doc: 'Set by openLog, which notes here the configs that it has stored. Committed offsets for such a topic expire only if offsets.retention.minutes is set.',
   },
   {
     name: 'tidelog.flush',

@@ -3,6 +3,8 @@
  * metadata.
  */
 import { resolve } from 'node:path'
+import { noRetention } from '../config/embedded-logs.ts'
+import { offsetsTopicName } from '../config/topic-names.ts'
 import type { Engine } from '../engine/engine.ts'
 import { machineClock } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
@@ -16,6 +18,7 @@ import { StoreStartCheck } from '../platform/store/start-check.ts'
 import type { Admitted } from '../wire/peer-join.ts'
 import { type BackendOptions, EngineAndBroker } from './backend.ts'
 import type { ClusterAttachment } from './cluster.ts'
+import { earlierFileBytes, earlierLogs, hasEmbeddedJournal, storeRetention } from './data-dir/embedded-logs.ts'
 import { forgottenStatelessWarning } from './data-dir/forgotten-stateless.ts'
 import { refuseWithoutStore } from './data-dir/store-needed.ts'
 import { mustShareStore } from './data-dir/store-to-join.ts'
@@ -102,6 +105,8 @@ export async function openBackend(startup: Startup, deps: EngineDeps): Promise<O
       ['tidelog.store.url', storeUrl],
       ...(isFitted ? [['tidelog.journal.bytes', String(bytesMax)] as const] : []),
     ])
+  // A sign of an earlier `openLog` counts only if this broker would not leave it too, as an embedded one does.
+  const hasLogJournal = host.sizes.journal.fileBytes > earlierFileBytes && (await hasEmbeddedJournal(disk))
   const backend = await EngineAndBroker.open({
     io: await ioNow(),
     place: host.disk === null ? `data directory ${settings.dataDir}` : 'memory',
@@ -132,6 +137,10 @@ export async function openBackend(startup: Startup, deps: EngineDeps): Promise<O
   })
   if (cluster === null) backend.recordActivity()
   opened.defer(() => backend.close())
+  const hasCursors =
+    settings.broker.settings.offsetsTopicPartitions > 1 &&
+    backend.engine.topicByName(offsetsTopicName)?.partitions.length === 1
+  if (cluster === null && (hasLogJournal || hasCursors)) await keepEarlierLogs(backend.engine, log)
   const swap = async (change: () => Promise<Disk>) => {
     await backend.close()
     try {
@@ -143,6 +152,16 @@ export async function openBackend(startup: Startup, deps: EngineDeps): Promise<O
     }
   }
   return { backend, compute, storeCheck, swap }
+}
+
+async function keepEarlierLogs(engine: Engine, log: Startup['log']): Promise<void> {
+  const logs = earlierLogs(engine)
+  if (logs.length === 0) return
+  await storeRetention(engine, logs, noRetention)
+  log.warn(
+    { component: 'storage', topics: logs.slice(0, 20).map(({ name }) => name), count: logs.length },
+    "these topics seem to be embedded logs, so they now have retention.ms=-1; 'tidelog topic config' changes that",
+  )
 }
 
 /** Checks during startup that the object store works, and that it is the store recorded in the cluster metadata. */

@@ -11,6 +11,7 @@ import { bytesText } from '../../base/bytes-text.ts'
 import { type NodeId, noTopicId, type TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
+import { isEmbeddedLog } from '../../config/embedded-logs.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import { momentOf } from '../../engine/api/deadline.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
@@ -138,7 +139,7 @@ export class GroupCoordinator implements AsyncDisposable {
     this.#deps = deps
     this.#requests = new PendingRequests(error => deps.onFatal?.(error))
     this.#tails = new LostTails(deps)
-    this.#settings = groupSettings(deps.configs)
+    this.#settings = groupSettings(deps)
     this.#bounds = { ...boundsDefault, ...deps.bounds }
     this.memory = new StateMemory(deps, {
       what: 'groups',
@@ -610,7 +611,7 @@ function isVisible({ type, groupId }: ListedGroup): boolean {
 
 const noBytes = Buffer.alloc(0)
 
-function groupSettings({ settings }: BrokerConfigs): GroupSettings {
+function groupSettings({ configs: { settings, given }, storage }: CoordinatorDeps): GroupSettings {
   return {
     ...groupDefaults,
     sessionMinMs: settings.groupMinSessionTimeoutMs,
@@ -618,6 +619,8 @@ function groupSettings({ settings }: BrokerConfigs): GroupSettings {
     membersMax: settings.groupSizeMax,
     initialRebalanceDelayMs: settings.groupInitialRebalanceDelayMs,
     offsetsRetentionMs: settings.offsetsRetentionMs,
+    keepsOffsetsOf: topic =>
+      !given.has('offsets.retention.minutes') && isEmbeddedLog(storage.topicByName(topic)?.configs),
     offsetMetadataMax: settings.offsetMetadataBytesMax,
   }
 }

@@ -24,6 +24,7 @@ export function nextExpiryMs(group: Group): number | null {
 export function expiryMs(group: Group, topic: string, value: CommittedOffset): number {
   const sinceMs = keptSinceMs(group, value)
   if (sinceMs === null || isSubscribed(group, topic)) return Number.POSITIVE_INFINITY
+  if (group.settings.keepsOffsetsOf?.(topic) === true) return Number.POSITIVE_INFINITY
   return value.expireMs >= 0 ? value.expireMs : sinceMs + group.settings.offsetsRetentionMs
 }
 

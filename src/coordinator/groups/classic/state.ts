@@ -31,6 +31,8 @@ export interface GroupSettings {
   readonly initialRebalanceDelayMs: number
   /** `offsets.retention.minutes`. */
   readonly offsetsRetentionMs: number
+  /** Whether the offsets for a topic never expire, as the cursors of an embedded log. */
+  readonly keepsOffsetsOf?: (topic: string) => boolean
   /** `offset.metadata.max.bytes`, counted in UTF-16 code units as in Kafka. */
   readonly offsetMetadataMax: number
   /**
