@@ -443,7 +443,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
       idsMax: number('tidelog.ids.max'),
       fetchSessionsMax: number('max.incremental.fetch.session.cache.slots'),
       retentionCheckIntervalMs: number('log.retention.check.interval.ms'),
-      erasure: { withinMs: number('tidelog.erase.within.ms'), isAskedFor: given.has('tidelog.erase.within.ms') },
+      erasure: { withinMs: number('tidelog.erase.within.ms') },
       producerIdExpirationMs: number('producer.id.expiration.ms'),
       scrub: {
         bytesPerSecond: number('tidelog.scrub.bytes.per.second'),
