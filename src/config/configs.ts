@@ -9,7 +9,6 @@
 import { TidelogError } from '../base/errors.ts'
 import { invariant } from '../base/invariant.ts'
 import { maskedValue } from '../base/secrets.ts'
-import { isNewInKafka44 } from '../cluster/commands.ts'
 import type { SaslMechanism } from '../security/authentication.ts'
 import type { AccessSettings, QuotaSettings } from './access-settings.ts'
 import { type BrokerConfigName, brokerConfigTable } from './broker-config-table.ts'
@@ -264,11 +263,7 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
       ? (text(`confluent.${field}.subject.name.strategy`).slice(strategyPackage.length) as SchemaValidation['key'])
       : null
   const [key, value] = [strategyOf('key'), strategyOf('value')]
-  const tableOptions = {
-    historyMs: number('tidelog.table.history.ms'),
-    valueSubject: text('tidelog.table.value.subject') || null,
-  }
-  const hasTableOptions = overrides.has('tidelog.table.history.ms') || overrides.has('tidelog.table.value.subject')
+  const tableSubject = text('tidelog.table.value.subject') || null
   return {
     deletesOld: policies.includes('delete'),
     compacts: policies.includes('compact'),
@@ -324,7 +319,6 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
     allowsPriorities: text('tidelog.share.priority.enable').toLowerCase() === 'true',
     acceptsDeadLetters: text('errors.deadletterqueue.group.enable').toLowerCase() === 'true',
     auditsReads: text('tidelog.audit.reads').toLowerCase() === 'true',
-    ...(overrides.keys().some(isNewInKafka44) && { hasNewConfigs: true }),
     schemaValidation: key === null && value === null ? null : { key, value },
     table:
       text('tidelog.table').toLowerCase() === 'true'
@@ -333,11 +327,11 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
             retentionMs: number('tidelog.table.retention.ms'),
             holdMs: number('tidelog.table.hold.ms'),
             timeZone: text('tidelog.table.time.zone'),
-            ...tableOptions,
+            historyMs: number('tidelog.table.history.ms'),
+            valueSubject: tableSubject,
           }
         : null,
-    ...(hasTableOptions && { tableOptions }),
-    ...(overrides.has('tidelog.table.time.zone') && { hasTableTimeZone: true }),
+    ...(tableSubject !== null && { tableSubject }),
     ...(link !== null && { link }),
   }
 }

@@ -552,7 +552,7 @@ export const topicConfigTable = [
     default: '-1',
     min: -1,
     synonyms: [],
-    doc: 'How long rows stay after they were written to the table; -1 for no limit. It applies while tidelog.table is true.',
+    doc: 'How long rows stay after they were written to the table; -1 for no limit. It applies while tidelog.table is true, and after such a topic is deleted.',
   },
   {
     name: 'tidelog.table.time.zone',

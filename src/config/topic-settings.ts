@@ -39,8 +39,6 @@ export interface TopicSettings {
   /** -1 for no limit. */
   readonly retentionBytes: number
   readonly maxMessageBytes: number
-  /** Set if the topic overrides a config that is new in Kafka 4.4. */
-  readonly hasNewConfigs?: boolean
   /** `max.decompressed.message.bytes` */
   readonly decompressedRecordBytesMax: number
   readonly indexIntervalBytes: number
@@ -88,10 +86,8 @@ export interface TopicSettings {
   readonly schemaValidation: SchemaValidation | null
   /** Null unless `tidelog.table` is true. */
   readonly table: TableSettings | null
-  /** Present if the topic sets one of these configs, even while its table is off. They need a later feature level. */
-  readonly tableOptions?: Pick<TableSettings, 'historyMs' | 'valueSubject'>
-  /** Likewise for `tidelog.table.time.zone`, whose feature level is later still. */
-  readonly hasTableTimeZone?: true
+  /** `tidelog.table.value.subject`, if the topic sets it, even while its table is off. */
+  readonly tableSubject?: string
   /** Left out for a topic that was never linked. */
   readonly link?: TopicLink
 }

@@ -11,8 +11,8 @@ export interface TableRefusal {
   readonly message: string
 }
 
-export const hasTableConfigs = ({ table, tableOptions }: TopicSettings): boolean =>
-  table !== null || tableOptions !== undefined
+export const hasTableConfigs = ({ table, tableSubject }: TopicSettings): boolean =>
+  table !== null || tableSubject !== undefined
 
 /** `before` is null for a new topic. */
 export async function refuseTableConfigs(
@@ -45,8 +45,8 @@ function refuseSubject(
   before: TopicSettings | null,
   after: TopicSettings,
 ): TableRefusal | null {
-  const subject = after.tableOptions?.valueSubject ?? null
-  if (subject === null || subject === before?.tableOptions?.valueSubject) return null
+  const subject = after.tableSubject
+  if (subject === undefined || subject === before?.tableSubject) return null
   const { tenants } = storage.security.state
   const ofSubject = topicOfSubject(subject)
   if (!access.check(principal, topicRule('DESCRIBE'), ofSubject))
