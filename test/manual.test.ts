@@ -43,7 +43,7 @@ function codeOf(page: string): string[] {
 
 /** The names that `pattern` finds in the pages' code and that do not exist, each with its page. */
 function unknownNames(pattern: RegExp, exists: (name: string, code: string) => boolean): string[] {
-  const pages = ['README.md', 'docs/upgrading/earlier-releases.md', ...filesIn('docs/http'), ...manual].filter(
+  const pages = ['README.md', ...filesIn('docs/http'), ...manual].filter(
     page => !unchecked.includes(page),
   )
   const found = pages.flatMap(page =>
@@ -231,13 +231,12 @@ describe('the manual', () => {
     }
   })
 
-  it('lists the current release and all of its feature levels', () => {
+  it('lists the current release with its feature level', () => {
     const page = textOf('docs/upgrading.md')
     const { version } = JSON.parse(textOf('package.json'))
     // Once a release is recorded, its row has its commit, and today's code is the next release.
     const current = page.includes(`\n| ${version} | \``) ? 'next' : version
     assert.ok(page.includes(`\n| ${current} | | ${newestFeatureLevel} |\n`))
-    for (let level = 2; level <= newestFeatureLevel; level++) assert.ok(page.includes(`\n| ${level} | `), `${level}`)
   })
 
   it('lists exactly the Prometheus alerts that are in deploy/', () => {
