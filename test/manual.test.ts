@@ -43,9 +43,7 @@ function codeOf(page: string): string[] {
 
 /** The names that `pattern` finds in the pages' code and that do not exist, each with its page. */
 function unknownNames(pattern: RegExp, exists: (name: string, code: string) => boolean): string[] {
-  const pages = ['README.md', ...filesIn('docs/http'), ...manual].filter(
-    page => !unchecked.includes(page),
-  )
+  const pages = ['README.md', ...filesIn('docs/http'), ...manual].filter(page => !unchecked.includes(page))
   const found = pages.flatMap(page =>
     codeOf(page).flatMap(code => [...code.matchAll(pattern)].map(([name]) => ({ page, code, name }))),
   )

@@ -196,13 +196,23 @@ export function parseBrokerConfigs(entries: Iterable<readonly [name: string, val
   const { groupMinSessionTimeoutMs: min, groupMaxSessionTimeoutMs: max } = value.settings
   if (min > max)
     errors.push(`group.min.session.timeout.ms (${min}) is more than group.max.session.timeout.ms (${max}).`)
-  errors.push(...tokenConfigErrors(given, value.settings.tokens))
+  errors.push(...heartbeatErrors(given), ...tokenConfigErrors(given, value.settings.tokens))
   // Refuse less than a day, because a value meant as days or seconds would erase the audit trail.
   if (value.settings.auditRetentionMs >= 0 && value.settings.auditRetentionMs < dayMs)
     errors.push(`tidelog.audit.retention.ms is in milliseconds, and must be at least ${dayMs} (one day), or -1.`)
   const conflict = conflictIn(value, new Map())
   if (conflict !== null) errors.push(`For topics without config overrides: ${conflict}`)
   return errors.length > 0 ? { ok: false, errors } : { ok: true, value }
+}
+
+function heartbeatErrors(given: ReadonlyMap<string, string>): string[] {
+  const number = (name: string) => toNumber(given.get(name) ?? brokerDefinitions.get(name)!.default!)
+  return ['consumer', 'share', 'streams'].flatMap(protocol => {
+    const session = `group.${protocol}.session.timeout.ms`
+    const heartbeat = `group.${protocol}.heartbeat.interval.ms`
+    if (number(heartbeat) < number(session)) return []
+    return `${session} (${number(session)}) must be greater than ${heartbeat} (${number(heartbeat)}).`
+  })
 }
 
 /** Parses broker configs that are expected to be valid, for tests and embedding. Throws `CONFIG` if they are not. */

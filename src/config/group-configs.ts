@@ -112,8 +112,7 @@ export function groupConfig(broker: BrokerLayers, overrides: Overrides = new Map
     const intervalMs = number(`${protocol}.heartbeat.interval.ms`)
     return {
       sessionTimeoutMs,
-      // Shorten a heartbeat interval that is not below the session timeout instead of refusing to start, because
-      // earlier releases accepted any combination of the two.
+      // A start refuses such configs, but a group's stored ones can meet other defaults later.
       heartbeatIntervalMs: intervalMs < sessionTimeoutMs ? intervalMs : Math.ceil(sessionTimeoutMs / 3),
       assignmentIntervalMs: number(`${protocol}.assignment.interval.ms`),
       sizeMax: toNumber(brokerValue(broker, `group.${protocol}.max.size`)),

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { brokerConfigs } from '../../config/configs.ts'
+import { groupConfig } from '../../config/group-configs.ts'
 import { configuredGroupsMax } from '../../engine/api/group-config-store.ts'
 import { groupConfigOf, setGroupConfigs } from '../../engine/api/group-configs.ts'
 import { MemoryDisk } from '../../io/testing/disk.ts'
@@ -81,12 +82,11 @@ describe('group configs', () => {
     assert.deepEqual(share.offsetReset, { to: 'duration', durationMs: 86_401_500 })
     assert.deepEqual([share.deliveryCountLimit, share.deadLetters?.topic], [50, 'dlq.t'])
     assert.equal(groupConfigOf(deps, 'g').share, share)
-    const strict = brokerConfigs({
-      'group.share.max.delivery.count.limit': '10',
-      'group.share.session.timeout.ms': '3000',
-    })
-    const capped = groupConfigOf({ ...deps, configs: strict }, 'g').share
-    assert.deepEqual([capped.deliveryCountLimit, capped.heartbeatIntervalMs], [10, 1000])
+    const strict = brokerConfigs({ 'group.share.max.delivery.count.limit': '10' })
+    assert.equal(groupConfigOf({ ...deps, configs: strict }, 'g').share.deliveryCountLimit, 10)
+    const lenient = brokerConfigs({ 'group.share.min.session.timeout.ms': '1' })
+    assert.equal(groupConfig(lenient, new Map([['share.session.timeout.ms', '3000']])).share.heartbeatIntervalMs, 1000)
+    assert.throws(() => brokerConfigs({ 'group.share.session.timeout.ms': '3000' }), /must be greater than/)
   })
 
   it('can be set for only a limited number of groups, even by concurrent requests', async () => {
