@@ -53,9 +53,10 @@ export const statelessMutants = [
       {
         file: restoring,
         find: '  const era = await claimEra(',
-        replace: '  const early = await newestState(io, clusterId, 1e9)\n  const era = await claimEra(',
+        replace:
+          '  const early = await newestState(io, clusterId, 1e9, await listMetadata(store, clusterId))\n  const era = await claimEra(',
       },
-      { file: restoring, find: '= await newestState(io, clusterId, era)', replace: '= early' },
+      { file: restoring, find: '= await newestState(io, clusterId, era, found)', replace: '= early' },
     ],
   },
   {

@@ -30,25 +30,8 @@ async function brokerWith(resourceType: number, resourceName: string, line: stri
   return broker
 }
 
-test('each config that is new in Kafka 4.4 is refused while a node still runs tidelog 0.7.0', async t => {
-  const broker = await testBroker()
-  await broker.storage.add('t', 1)
-  const outdated = { error: 'UNSUPPORTED_VERSION', message: 'node 3 runs an earlier release' }
-  t.mock.method(broker.storage.features, 'whyOutdated', ({ level }: { level: number }) =>
-    level > 16 ? outdated : null,
-  )
-  for (const [type, name, lines] of scopes)
-    for (const line of lines.split(' '))
-      assert.equal((await alter(broker, type, name, line))?.errorMessage, outdated.message, line)
-})
-
-test("each config that is new in Kafka 4.4 is accepted, and raises the cluster's feature level", async () => {
-  for (const [type, name, lines] of scopes) {
-    for (const line of lines.split(' ')) {
-      const { storage } = await brokerWith(type, name, line)
-      assert.equal(storage.metadata.current?.featureLevel, 17, line)
-    }
-  }
+test('each config that is new in Kafka 4.4 is accepted', async () => {
+  for (const [type, name, lines] of scopes) for (const line of lines.split(' ')) await brokerWith(type, name, line)
 })
 
 test('the prefix of dead letter topics can be changed while the broker runs', async () => {

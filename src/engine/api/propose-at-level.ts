@@ -16,7 +16,7 @@ export async function proposeAtLevel(node: Proposer, command: Command, requestId
 }
 
 /** Returns null once the cluster is at `level`, or else the refusal. */
-export async function raiseLevel(node: Proposer, level: number): Promise<Outcome | null> {
+async function raiseLevel(node: Proposer, level: number): Promise<Outcome | null> {
   if (level <= floorLevel || node.metadata.featureLevel >= level) return null
   const outcome = await node.propose({ do: 'setFeatureLevel', level })
   return outcome.ok || outcome.error === 'STALE' ? null : outcome
