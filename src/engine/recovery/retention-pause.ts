@@ -4,9 +4,9 @@
  */
 import { clusterWide, configsAfterRestore, configsWithoutPause, pausedUntilMs } from '../../cluster/broker-configs.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
+import type { Outcome } from '../../cluster/outcome.ts'
 import type { Clock } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
-import type { Outcome } from '../../cluster/outcome.ts'
 import type { Node } from '../../node/node.ts'
 import { requestError } from '../../node/requests.ts'
 import type { ClusterNote } from '../api/cluster-findings.ts'
@@ -79,8 +79,10 @@ export class RetentionPause {
   /** Unlike a client's change, this does not wait for the object store, which a restored node may not use yet. */
   #change({ brokerConfigs: { version } }: Metadata, values: ReadonlyMap<string, string>): Promise<Outcome> {
     const configs = [...values].map(([name, value]) => ({ name, value }))
+    const command = { do: 'configureBrokers', scope: clusterWide, version, configs } as const
+    const node = this.#deps.node()
     return new Promise((resolve, reject) => {
-      this.#deps.node().request({ do: 'configureBrokers', scope: clusterWide, version, configs }, changeMsMax, result =>
+      node.request(command, changeMsMax, result =>
         typeof result === 'string' ? reject(requestError(result)) : resolve(result),
       )
     })
