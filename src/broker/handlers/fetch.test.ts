@@ -279,7 +279,6 @@ test('a fetch does not read from storage for partitions that have no new records
 
 test('a fetch with no data waits, and returns as soon as a record arrives', async () => {
   const broker = await testBroker()
-  const timers = broker.clock.pendingTimers
   const topic = await broker.storage.add('t')
   const answer = fetchFrom(broker, 11, [{ topic }], { maxWaitMs: 5_000 })
   await broker.clock.run(1_000)
@@ -287,7 +286,7 @@ test('a fetch with no data waits, and returns as soon as a record arrives', asyn
   await append(broker, topic, ['a'])
   assert.deepEqual(valuesIn(await answer), [['a']])
   assert.equal(topic.partitions[0]!.listeners, 0)
-  assert.equal(broker.clock.pendingTimers, timers)
+  assert.equal(broker.clock.pendingTimers, 0)
 })
 
 test('a fetch returns no records when the object store is too slow, and the next fetch gets them', async () => {
@@ -426,7 +425,6 @@ test('a fetch does not miss a record that arrives while it reads another partiti
 
 test('a waiting fetch ends when its connection closes', async () => {
   const broker = await testBroker()
-  const timers = broker.clock.pendingTimers
   const topic = await broker.storage.add('t')
   const closing = new AbortController()
   const { signal } = closing
@@ -435,7 +433,7 @@ test('a waiting fetch ends when its connection closes', async () => {
   closing.abort()
   await answer
   assert.equal(topic.partitions[0]!.listeners, 0)
-  assert.equal(broker.clock.pendingTimers, timers)
+  assert.equal(broker.clock.pendingTimers, 0)
   await fetchFrom(broker, 11, [{ topic }], { maxWaitMs: 5_000 }, { signal })
 })
 

@@ -148,7 +148,6 @@ test('pipelined produce requests get their offsets in request order', async () =
 
 test('an append that is not durable in time gets REQUEST_TIMED_OUT for its partition only', async () => {
   const broker = await testBroker()
-  const timers = broker.clock.pendingTimers
   const { partitions } = await broker.storage.add('t', 2)
   partitions[1]!.hold()
   const data = (index: number) => ({ index, records: batchOf(['a']) })
@@ -158,7 +157,7 @@ test('an append that is not durable in time gets REQUEST_TIMED_OUT for its parti
   await broker.clock.run(1)
   const told = (await answer).responses[0]!.partitionResponses
   assert.deepEqual(told.map(errorIn), ['NONE', 'REQUEST_TIMED_OUT'])
-  assert.equal(broker.clock.pendingTimers, timers)
+  assert.equal(broker.clock.pendingTimers, 0)
   partitions[1]!.release()
 })
 

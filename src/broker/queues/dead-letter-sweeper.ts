@@ -6,12 +6,14 @@
  */
 
 import type { ShareQueueCoordinator } from '../../coordinator/groups/share/routing/coordinated-queues.ts'
+import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import type { DeletedQueues } from './deleted-queues.ts'
 import type { QueueLeaderRouter } from './leader-router.ts'
 
 export interface DeadLetterSweeperDeps {
+  readonly storage: Storage
   readonly clock: Clock
   readonly coordinated: ShareQueueCoordinator
   readonly leaders: QueueLeaderRouter
@@ -29,7 +31,19 @@ export class DeadLetterSweeper {
   constructor(deps: DeadLetterSweeperDeps) {
     this.#deps = deps
     this.#lifetime = new ServiceLifetime(deps.clock)
-    this.#lifetime.repeat(sweepMs, () => this.sweep().catch(deps.fail))
+    const { groupConfigs } = deps.storage
+    // A broker that has no queues never wakes up for them.
+    let isStarted = false
+    const start = () => {
+      isStarted = true
+      this.#lifetime.repeat(sweepMs, () => this.sweep().catch(deps.fail))
+    }
+    const startIfMarked = () => {
+      if (!isStarted && groupConfigs.marked().length > 0) start()
+    }
+    groupConfigs.onShareGroup = start
+    this.#lifetime.onEnd(deps.storage.onChange(startIfMarked))
+    startIfMarked()
   }
 
   close(): void {

@@ -65,6 +65,8 @@ const nothingStored = new StoredGroupConfigs(() => {})
 
 export class GroupConfigStore {
   deletedQueues: DeletedQueueHooks | null = null
+  /** Called when this node creates or loads a share group. */
+  onShareGroup: () => void = () => {}
   readonly #metadata: MetadataStore
 
   constructor(metadata: MetadataStore) {
