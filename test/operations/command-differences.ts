@@ -11,6 +11,9 @@ const ignored = [
 ]
 const masked = (text: string) => ignored.reduce((rest, pattern) => rest.replace(pattern, ''), text)
 
+/** What only the previous release prints, because the default that it warns of has changed. */
+const outdated = /^unless tidelog\.erase\.within\.ms is set, .*\n/m
+
 /** `line` begins with the exit codes that the script expects of the release. */
 export function differences(line: string, released: Result, today: Result): string[] {
   const codes = line.split(' ')[0]!.split(',')
@@ -18,7 +21,7 @@ export function differences(line: string, released: Result, today: Result): stri
   const agrees = {
     code: today.code === released.code && codes.includes(`${released.code}`),
     stdout: masked(today.stdout) === masked(released.stdout),
-    stderr: masked(today.stderr) === masked(released.stderr),
+    stderr: masked(today.stderr) === masked(released.stderr.replace(outdated, '')),
     clientIds: `${today.clientIds}` === `${released.clientIds}`,
   }
   return (Object.keys(agrees) as (keyof Result)[])
