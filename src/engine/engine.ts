@@ -52,7 +52,7 @@ import { whenAllVote } from './quorum.ts'
 import { damagedLogText, noteDamage, termLimitOf, withDamage } from './recovery/damaged-log.ts'
 import { watchDiscardedMetadata } from './recovery/discarded-metadata.ts'
 import { logLosses } from './recovery/log-losses.ts'
-import { knownAtStart, startsSlowly } from './recovery/metadata-at-start.ts'
+import { knownAtStart, needsSnapshotAtStop } from './recovery/metadata-at-start.ts'
 import { afterLostJournal, afterLostSeal, beginGenerationIfNeeded, noteSegmentId } from './recovery/new-generation.ts'
 import { DisasterRecovery } from './recovery/recovery.ts'
 import { RestoreSettler } from './recovery/restore/settler.ts'
@@ -466,7 +466,8 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     this.restore.close()
     this.services.all.stop()
     await this.services.all.handOver()
-    if (!this.#failed && this.node.isRegistered && startsSlowly(this.node)) await this.#saveMetadataIfPossible()
+    const isSaving = this.node.isRegistered && needsSnapshotAtStop(this.node, this.io.disk.hasJournalApart === true)
+    if (!this.#failed && isSaving) await this.#saveMetadataIfPossible()
     await Promise.all([this.services.all.close(), this.node.stop()])
     this.#gate.close()
     for (const topic of this.openTopics.all()) for (const partition of topic.partitions) partition.close()

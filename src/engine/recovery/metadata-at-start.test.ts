@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { Metadata } from '../../cluster/metadata.ts'
+import type { Metadata } from '../../cluster/metadata.ts'
 import { MemoryStore, startTiered, type TieredNode } from '../tiering/testing/tiering.ts'
-import { startsSlowly } from './metadata-at-start.ts'
+import { needsSnapshotAtStop } from './metadata-at-start.ts'
 
 /** With segments enough for a long log of the metadata. */
 async function startLong(store: MemoryStore): Promise<TieredNode> {
@@ -18,7 +18,7 @@ async function startLong(store: MemoryStore): Promise<TieredNode> {
 const placeOf = ({ engine }: TieredNode) => engine.node.raft.snapshot?.index ?? 0
 
 describe('a graceful stop of a standalone broker', () => {
-  it('writes a metadata snapshot only if the next start would replay a long metadata log', async () => {
+  it('writes a metadata snapshot, also after few changes', async () => {
     const store = new MemoryStore()
     const first = await startLong(store)
     const { applied } = first.engine.node.raft
@@ -31,7 +31,7 @@ describe('a graceful stop of a standalone broker', () => {
     await second.engine.close()
 
     await using third = await startTiered(store, first.disk)
-    assert.equal(placeOf(third), left)
+    assert.ok(placeOf(third) > left)
   })
 
   it('succeeds on a full disk without a snapshot, and the next start replays the metadata log', async () => {
@@ -50,8 +50,11 @@ describe('a graceful stop of a standalone broker', () => {
   })
 })
 
-it('only a standalone broker, not a cluster member, takes metadata snapshots to speed up its start', () => {
-  const raft = { applied: 1_000, snapshot: null } as Parameters<typeof startsSlowly>[0]['raft']
-  assert.equal(startsSlowly({ isAlone: true, raft, metadata: new Metadata() }), true)
-  assert.equal(startsSlowly({ isAlone: false, raft, metadata: new Metadata() }), false)
+it('a stop saves large metadata only after a long log, unless the journal is on another disk', () => {
+  const metadata = { topics: new Map([['t', { partitions: [{ chain: Array(10_000) }] }]]) } as unknown as Metadata
+  const after = (applied: number) =>
+    ({ metadata, raft: { applied, snapshot: null } }) as Parameters<typeof needsSnapshotAtStop>[0]
+  assert.equal(needsSnapshotAtStop(after(1_000), false), true)
+  assert.equal(needsSnapshotAtStop(after(10), false), false)
+  assert.equal(needsSnapshotAtStop(after(10), true), true)
 })

@@ -7,21 +7,19 @@ import type { RaftOptions } from '../../raft/events.ts'
 import type { Membership } from '../../raft/membership.ts'
 import { entryTypes } from '../../raft/storage.ts'
 
-/**
- * With up to this many Raft log entries after the snapshot, no new snapshot is saved at shutdown. A start replays the
- * entries twice, and each start adds one that changes every partition.
- */
-const entriesMax = 32
 /** Writing this many segments to a snapshot at shutdown costs less than replaying one entry at the next start. */
 const segmentsPerEntry = 100
 
 /**
- * Whether a standalone broker should save a snapshot for its next start, because the log after its current snapshot has
- * grown long.
+ * Whether a graceful stop saves a snapshot. It speeds up the next start, and keeps the topics if the journal is lost
+ * meanwhile, as one on a machine's own disk is when that machine stops. Only large metadata waits for a longer log.
  */
-export function startsSlowly({ isAlone, raft, metadata }: Pick<Node, 'isAlone' | 'raft' | 'metadata'>): boolean {
+export function needsSnapshotAtStop(
+  { raft, metadata }: Pick<Node, 'raft' | 'metadata'>,
+  hasJournalApart: boolean,
+): boolean {
   const entries = raft.applied - (raft.snapshot?.index ?? 0)
-  if (!isAlone || entries <= entriesMax) return false
+  if (hasJournalApart) return entries > 0
   const partitions = [...metadata.topics.values()].flatMap(topic => topic.partitions)
   return entries > partitions.reduce((sum, { chain }) => sum + chain.length, 0) / segmentsPerEntry
 }
