@@ -129,8 +129,11 @@ for (const brokers of [1, 3]) {
       const cli = new Cli(cluster.bootstrap)
       const consumed = async (...words: string[]) => (await cli.text(['consume', 'mixed', ...words])).trim().split('\n')
       assert.deepEqual(await consumed(), ['one', 'two', 'three', 'four', 'five'])
-      assert.deepEqual(await consumed('--isolation-level', 'read_committed'), ['one', 'four'])
-      assert.deepEqual(await consumed('--group', 'works'), ['one', 'four'])
+      const readers = ['--isolation-level=read_committed', '--group=works'].map(flag =>
+        cli.start(['consume', 'mixed', flag]),
+      )
+      for (const reader of readers)
+        await eventually(waitMsMax, 'the wait for the transaction', () => /a transaction is open/.test(reader.stderr))
 
       const got: string[] = []
       for (let i = 0; i < 3; i++) {
@@ -140,6 +143,10 @@ for (const brokers of [1, 3]) {
         if (i === 1) await open.abort()
       }
       assert.deepEqual(got, ['OK one', 'OK four', 'EMPTY'])
+      for (const reader of readers) {
+        const { code, stdout } = await reader.ended()
+        assert.deepEqual([code, stdout], [0, 'one\nfour\n'])
+      }
       await producer.disconnect()
     })
 

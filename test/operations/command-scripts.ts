@@ -112,7 +112,7 @@ export const access = lines`
 4 tidelog bench producer --topic shown --records 10 --client-config scram-512
 0 tidelog acl rm --topic shown --yes -o json
 0 echo high-water | tidelog user password cn=ada,o=tide
-0 tidelog user rm cn=ada,o=tide --yes
+0 tidelog user rm cn=ada,o=tide --yes 2>&1 | sort
 5 tidelog user rm nobody --yes
 `
 
