@@ -17,7 +17,8 @@ async function live(options: TidelogOptions, topic: string) {
   await using tidelog = await Tidelog.start(options)
   await using client = await KafkaClient.connect(tidelog.port)
   const found = await contentsOf(client)
-  await client.createTopic(topic)
+  // With one partition, a broker that stops before it has prepared its journal would look like an embedded log.
+  await client.createTopic(topic, 2)
   for (const name of [topic, ...Object.keys(found.topics)]) {
     const batch = buildBatch([{ key: 'k', value: `to ${topic}`, timestampMs: 1_700_000_000_000 }])
     assert.equal((await client.produce(name, 0, batch)).error, 'NONE')
