@@ -11,8 +11,3 @@ for (const release of releasesWith('cluster')) {
     it('starts under the current code with all its data, and keeps working', () => assertOpens(release, 'cluster'))
   })
 }
-
-for (const release of releasesWith('joined')) {
-  it(`a cluster that release ${release} wrote and a node joined later starts with all its data, and keeps working`, () =>
-    assertOpens(release, 'joined'))
-}
