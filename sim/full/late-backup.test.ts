@@ -95,7 +95,9 @@ async function restoreFour({ joinsBetween = false, hasSnapshots = false } = {}) 
   await propose({ ...acls, removals: [], additions: ['ann', 'bob'].map(aclOf) })
   for (const nodeId of [1, 2, 3]) await backUp(nodeId)
   if (joinsBetween) await run.add()
-  await create('later')
+  // Its segment shows node 3 that the cluster's backup is newer. An empty one lasts only while it waits for that node.
+  const assignments = [[4, 1, 3] as NodeId[]]
+  await finish(engine().createTopic({ name: 'later', partitions: 1, replicationFactor: 3, assignments, configs: new Map() }))
   await finish(engine().deleteTopic(engine().topicByName('deleted')!.id))
   const credentials = [credentialOf('ann', 2), credentialOf('eve')]
   await propose({ ...users, removals: [{ user: 'bob', mechanism: 1 }], credentials })

@@ -377,6 +377,8 @@ for (const [kind, configs] of Object.entries({ released, diskless })) {
     await cluster.write('aborted', '2', inTransaction(1, 1))
     await cluster.end(1, false)
     await cluster.segments('a', 'b', 'c')
+    // A trim from before a node's first check has an unknown age, and is erased at once.
+    await cluster.run.pass(2000)
     await cluster.finish(cluster.partition.deleteRecords(2 as Offset))
     await cluster.backUp()
     assert.notEqual(cluster.sealed[0]?.sealReason, 'compaction')
