@@ -97,7 +97,9 @@ async function restoreFour({ joinsBetween = false, hasSnapshots = false } = {}) 
   if (joinsBetween) await run.add()
   // Its segment shows node 3 that the cluster's backup is newer. An empty one lasts only while it waits for that node.
   const assignments = [[4, 1, 3] as NodeId[]]
-  await finish(engine().createTopic({ name: 'later', partitions: 1, replicationFactor: 3, assignments, configs: new Map() }))
+  await finish(
+    engine().createTopic({ name: 'later', partitions: 1, replicationFactor: 3, assignments, configs: new Map() }),
+  )
   await finish(engine().deleteTopic(engine().topicByName('deleted')!.id))
   const credentials = [credentialOf('ann', 2), credentialOf('eve')]
   await propose({ ...users, removals: [{ user: 'bob', mechanism: 1 }], credentials })

@@ -8,14 +8,14 @@ test('a cluster is restored from backups of one moment', async () => {
   await runUntil(staggeredBackups({ between: null, mishap: 'none' }), checked)
 })
 
-for (const [operation, shortfall] of [
-  ['compaction', 'compacted segments'],
-  ['erasure', 'erased segments'],
-  ['trim', 'the log start offset of events'],
-  ['commits', 'the log start offset of __consumer_offsets'],
+for (const [operation, shortfall, firstSeed] of [
+  ['compaction', 'compacted segments', 1],
+  ['erasure', 'erased segments', 1],
+  ['trim', 'the log start offset of events', 1],
+  ['commits', 'the log start offset of __consumer_offsets', 15],
 ] as const) {
   test(`a cluster is restored although no backup has ${shortfall}`, async () => {
     const scenario = staggeredBackups({ between: [operation], mishap: 'none' })
-    await runUntil(scenario, [...checked, `in no backup: ${shortfall}`])
+    await runUntil(scenario, [...checked, `in no backup: ${shortfall}`], firstSeed)
   })
 }
