@@ -41,7 +41,8 @@ export class DeadLetterSweeper {
     const startIfMarked = () => {
       if (!isStarted && groupConfigs.marked().length > 0) start()
     }
-    groupConfigs.onShareGroup = start
+    groupConfigs.shareGroupListeners.add(start)
+    this.#lifetime.onEnd(() => groupConfigs.shareGroupListeners.delete(start))
     this.#lifetime.onEnd(deps.storage.onChange(startIfMarked))
     startIfMarked()
   }

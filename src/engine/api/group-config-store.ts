@@ -66,7 +66,7 @@ const nothingStored = new StoredGroupConfigs(() => {})
 export class GroupConfigStore {
   deletedQueues: DeletedQueueHooks | null = null
   /** Called when this node creates or loads a share group. */
-  onShareGroup: () => void = () => {}
+  readonly shareGroupListeners = new Set<() => void>()
   readonly #metadata: MetadataStore
 
   constructor(metadata: MetadataStore) {

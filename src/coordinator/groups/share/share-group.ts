@@ -36,7 +36,7 @@ export class ShareGroup implements Membership {
   readonly members: HeartbeatGroup<ShareDetails, ShareProtocol>
 
   constructor(groupId: string, deps: KindDeps) {
-    deps.storage.groupConfigs.onShareGroup()
+    for (const listener of deps.storage.groupConfigs.shareGroupListeners) listener()
     const settings = () => groupConfigOf(deps, groupId).share
     const protocol = new ShareProtocol(groupId, deps.storage, settings, topicId => this.queues.hasQueueOf(topicId))
     this.queues = new ShareQueueStates(groupId, {
