@@ -33,7 +33,7 @@ Before an upgrade, and before Argo CD's first sync, the Secrets and the service 
         {{- end }}
       containers:
         - name: tidelog
-          image: {{ quote .Values.image }}
+          image: {{ $job.image | default .Values.image | quote }}
           command: {{ toJson $job.command }}
           env:
             - { name: TIDELOG_BROKERS, value: "{{ $name }}.{{ include "tidelog.domain" . }}:9092" }
@@ -101,7 +101,13 @@ spec:
 {{- $liveImage := dig "spec" "template" "spec" "containers" (list dict) $live | first | dig "image" "" }}
 {{- if and (gt (int .Values.replicas) 1) (or $isBlind (and (gt $running 0) (ne $liveImage .Values.image))) }}
 {{- $command := list "node" "--input-type=module" "--eval" (.Files.Get "files/release-check.mjs") $name .Release.Namespace }}
-{{- include "tidelog.job" (dict "root" . "name" "release" "hook" "pre-upgrade" "retries" 0 "command" $command) }}
+{{- /* An image that runs already, because Helm would wait for a missing one until its timeout. */}}
+{{- $first := lookup "v1" "Pod" .Release.Namespace (printf "%s-0" $name) }}
+{{- $image := "" }}
+{{- if eq (dig "status" "phase" "" $first) "Running" }}
+{{- $image = (first $first.spec.containers).image }}
+{{- end }}
+{{- include "tidelog.job" (dict "root" . "name" "release" "hook" "pre-upgrade" "retries" 0 "command" $command "image" $image) }}
 {{- end }}
 
 {{- $apply := .Values.apply | default dict }}
