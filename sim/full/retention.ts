@@ -1,8 +1,10 @@
 /**
  * A topic whose records expire during the run. No record may be deleted before it has expired by true time, and expired
- * records must be deleted eventually.
+ * records must be deleted eventually. After a restore, none may be deleted until an operator resumes retention.
  */
+import { clusterWide, configsWithoutPause, pausedUntilMs } from '../../src/cluster/broker-configs.ts'
 import type { Feature, NodesCluster } from './cluster.ts'
+import { unlessUndecided } from './faults.ts'
 import { KafkaGateway, notIdempotent } from './kafka-gateway.ts'
 import { drawTopicConfigs } from './topics.ts'
 
@@ -16,6 +18,8 @@ export class Retention implements Feature {
   readonly #gateway: KafkaGateway
   /** Acknowledged records that have not yet been seen deleted. A record's timestamp is no earlier than `sentMs`. */
   #kept: { readonly offset: number; readonly sentMs: number }[] = []
+  /** The log start offset at which the current pause of retention was first seen. */
+  #pause: { readonly untilMs: number; readonly start: number } | null = null
   #serial = 0
   #isStopping = false
 
@@ -33,6 +37,7 @@ export class Retention implements Feature {
   async finish(): Promise<void> {
     const cluster = this.#cluster
     this.#isStopping = true
+    await this.#resume()
     const isOverdue = () => {
       const [oldest] = this.#record?.chain.filter(({ end }) => end !== null && end > this.#start) ?? []
       // Uses the segment's own maximum timestamp, because unacknowledged records may be newer than all in `#kept`.
@@ -42,6 +47,23 @@ export class Retention implements Feature {
       cluster.broken('retention: stuck', `${topic} still starts at ${this.#start}`)
     }
     this.#check()
+  }
+
+  /** Does what `tidelog cluster resume-retention` does. */
+  async #resume(): Promise<void> {
+    const cluster = this.#cluster
+    const deadlineMs = cluster.scheduler.nowMs + deletedLimitMs
+    while (!cluster.isBroken && cluster.scheduler.nowMs < deadlineMs) {
+      const { metadata, engines } = cluster
+      if (metadata === null || pausedUntilMs(metadata) === 0) return
+      cluster.count('retention: resumed')
+      cluster.spawn(async () =>
+        engines[0]?.brokerConfigs
+          .change(clusterWide, metadata.brokerConfigs.version, configsWithoutPause(metadata))
+          .catch(unlessUndecided),
+      )
+      await cluster.pass(1000)
+    }
   }
 
   #turn(): void {
@@ -62,6 +84,7 @@ export class Retention implements Feature {
   #check(): void {
     const cluster = this.#cluster
     const start = this.#start
+    this.#checkPause(start)
     for (const { offset, sentMs } of this.#kept) {
       if (offset >= start) continue
       cluster.count('retention: records deleted')
@@ -70,6 +93,15 @@ export class Retention implements Feature {
       cluster.broken('young record deleted', `offset ${offset} of ${topic} after ${ageMs} of ${retentionMs} ms`)
     }
     this.#kept = this.#kept.filter(({ offset }) => offset >= start)
+  }
+
+  #checkPause(start: number): void {
+    const { metadata } = this.#cluster
+    const untilMs = metadata === null ? 0 : pausedUntilMs(metadata)
+    if (this.#pause?.untilMs !== untilMs) this.#pause = untilMs === 0 ? null : { untilMs, start }
+    else if (start > this.#pause.start) {
+      this.#cluster.broken('deleted during the pause', `${topic} starts at ${start}, not at ${this.#pause.start}`)
+    }
   }
 
   get #record() {

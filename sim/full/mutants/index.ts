@@ -155,6 +155,13 @@ export const nodesMutants: readonly NodesMutant[] = [
     edits: [{ file: 'src/chain/record.ts', find: 'if (knowsOtherEnd(local, end) &&', replace: 'if (false &&' }],
   },
   {
+    name: 'retention deletes what a restore has brought back',
+    scenario: 'nodes-restore',
+    seedsMax: 5,
+    kinds: ['deleted during the pause'],
+    edits: [{ file: 'src/engine/partition/retention.ts', find: 'isRetentionPaused() ?', replace: 'false ?' }],
+  },
+  {
     name: 'a node times transactions out by its own clock',
     scenario: 'nodes-clock-skew',
     seedsMax: 30,
