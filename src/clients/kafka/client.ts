@@ -2,13 +2,14 @@
 import { codecs } from '../../io/compute.ts'
 import { checkOptions, durationMs, oneOf, usageError } from '../shared/arguments.ts'
 import { isTracing, runInSpan, withTraceHeaders } from '../shared/tracing.ts'
+import { ping } from './admin/call.ts'
+import { createTopic } from './admin/topics.ts'
 import type { Host } from './api/host.ts'
 import type {
   AnyTopic,
   Appended,
   ConsumeOptions,
   Consumer,
-  CreateTopicOptions,
   Kafka,
   OpenTopic,
   ProduceOptions,
@@ -27,7 +28,6 @@ import { closedError, Reporter } from './core/failures.ts'
 import type { Settings } from './core/settings.ts'
 import { TopicFormat } from './core/topic-format.ts'
 import { mapInOrder, unlessAborted, within } from './core/waits.ts'
-import { createTopic } from './create-topic.ts'
 import type { Destination } from './producing/call.ts'
 import { Producer } from './producing/producer.ts'
 import { type ReaderDeps, readTopic } from './reading/reader.ts'
@@ -106,8 +106,8 @@ export class KafkaClient implements Kafka {
     return transactor.run(open => callback(this.#expose(open)), { signal: checkSignal(options.signal) })
   }
 
-  readonly createTopic = (name: string, options: CreateTopicOptions = {}): Promise<void> =>
-    createTopic(this.#deps, name, options)
+  readonly ping: Kafka['ping'] = (options = {}) => ping(this.#deps, options)
+  readonly createTopic: Kafka['createTopic'] = (name, options = {}) => createTopic(this.#deps, name, options)
 
   readonly close = (options: { readonly timeoutMs?: number } = {}): Promise<void> => {
     checkOptions(options, ['timeoutMs'], 'close()')

@@ -11,11 +11,11 @@ export interface ConnectOptions {
   /** True, or the options of `tls.connect`: `ca` for a private CA, `cert` and `key` for a client certificate. */
   readonly tls?: boolean | ConnectionOptions | undefined
   readonly user?: string | undefined
-  readonly password?: string | undefined
+  readonly password?: Secret | undefined
   /** By default the strongest that the broker offers. Without TLS, PLAIN is used only if it is named here. */
   readonly mechanism?: 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN' | undefined
-  /** An OAuth token, or a function that returns the current one. The function is called for each login, so let it cache. Its signal aborts when that connection closes. */
-  readonly token?: string | ((login: { readonly signal: AbortSignal }) => string | Promise<string>) | undefined
+  /** An OAuth token. */
+  readonly token?: Secret | undefined
   /** SASL extensions that are sent with the token, such as Confluent Cloud's `logicalCluster`. */
   readonly tokenExtensions?: Readonly<Record<string, string>> | undefined
   /** `'all'` by default. With 1, only the leader confirms, so a failure can lose or repeat records. */
@@ -37,6 +37,9 @@ export interface ConnectOptions {
   /** Gets the errors that the client retries, and those of consumers. By default they are warnings of the process. */
   readonly onError?: ErrorListener | undefined
 }
+
+/** A function returns the current secret. It is called for each login, so let it cache. Its signal aborts when that connection closes. */
+export type Secret = string | ((login: { readonly signal: AbortSignal }) => string | Promise<string>)
 
 /** `record` names the record whose handler or decoding failed. For a batch it is the first. */
 export type ErrorListener = (error: Error, record: RecordPlace | undefined) => void
@@ -82,6 +85,8 @@ export interface Kafka extends AsyncDisposable {
     callback: (tx: Transaction) => T | PromiseLike<T>,
     options?: { readonly signal?: AbortSignal },
   ): Promise<T>
+  /** Resolves when a broker has accepted the login and responded. It keeps trying until `timeoutMs`. */
+  ping(options?: CallOptions): Promise<void>
   /** Resolves when each partition has a leader. Rejects with `ALREADY_EXISTS`, unless `ifNotExists` is set. */
   createTopic(name: string, options?: CreateTopicOptions): Promise<void>
   /**
@@ -111,7 +116,14 @@ export interface Transactional {
   readonly tx: Transaction
 }
 
-export interface CreateTopicOptions {
+export interface CallOptions {
+  /** Replaces the connection's. */
+  readonly timeoutMs?: number | undefined
+  /** Rejects the call with `CANCELLED`. A request that has been sent may still take effect. */
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface CreateTopicOptions extends CallOptions {
   /** Both default to the broker's settings. */
   readonly partitions?: number
   readonly replicationFactor?: number

@@ -12,7 +12,7 @@ import { ProtocolError } from '../../../wire/protocol-error.ts'
 import { KafkaError } from '../api/errors.ts'
 import { type Address, addressText, type Host, type Socket, type SocketFailure } from '../api/host.ts'
 import { closedError, messageOf } from '../core/failures.ts'
-import type { Settings } from '../core/settings.ts'
+import { type Settings, secretFunctionOf } from '../core/settings.ts'
 import { Alarm } from '../core/waits.ts'
 import type { Login, Send } from './login.ts'
 import { type Request, requests } from './requests.ts'
@@ -172,7 +172,7 @@ export class Connection {
     const { login, settings } = this.#deps
     if (login === null || this.#failure !== null) return
     const beganMs = this.#nowMs()
-    // This also limits a token function that never returns.
+    // This also limits a token or password function that never returns.
     this.#preparedByMs = beganMs + settings.requestTimeoutMs
     this.#alarm.setBy(this.#preparedByMs)
     const send: Send = (...call) => this.#send(...call, Math.min(timeoutMs, settings.requestTimeoutMs))
@@ -230,9 +230,10 @@ export class Connection {
     const oldest = this.#sent[0]
     const dueMs = oldest === undefined ? this.#preparedByMs : this.#dueMs
     if (this.#nowMs() < dueMs) this.#alarm.setBy(dueMs)
-    else if (oldest === undefined)
-      this.#fail({ problem: 'the login took too long', advice: 'Check the token function.' })
-    else {
+    else if (oldest === undefined) {
+      const option = secretFunctionOf(this.#deps.settings.credentials) ?? 'token'
+      this.#fail({ problem: 'the login took too long', advice: `Check the ${option} function.` })
+    } else {
       const advice = this.#responses === 0 ? 'Check the address, and that no firewall drops the packets.' : ''
       this.#fail({ problem: `it did not respond to ${oldest.api.name} in ${Math.round(oldest.timeoutMs)} ms`, advice })
     }
@@ -289,8 +290,9 @@ export class Connection {
   /** A broker closes the connection of a client that lacks TLS or a login, and does not say why. */
   #closeAdvice(): string {
     const { hasReached, settings, login } = this.#deps
-    const awaitsToken = Number.isFinite(this.#preparedByMs) && this.#sent.length === 0
-    if (awaitsToken && typeof settings.credentials?.token === 'function') return 'The token function had not returned.'
+    const option = secretFunctionOf(settings.credentials)
+    const awaitsSecret = Number.isFinite(this.#preparedByMs) && this.#sent.length === 0
+    if (awaitsSecret && option !== undefined) return `The ${option} function had not returned.`
     if (hasReached) return ''
     if (this.#responses > 0) return login === null ? 'If it needs a login, give user and password, or a token.' : ''
     if (!settings.hasTls) return 'If that port needs TLS, set tls: true.'

@@ -140,6 +140,38 @@ describe('SCRAM refuses a server', () => {
   }
 })
 
+describe('a login with a password function', () => {
+  for (const mechanism of passwordMechanisms) {
+    it(
+      `outlasts a time in which the function returns a refused password, with ${mechanism}`,
+      rigged(one, async rig => {
+        requireLogins(rig, passwordMechanisms)
+        const password = async () => (rig.nowMs > 500 && rig.nowMs < 5000 ? 'outdated' : account.password)
+        const kafka = rig.connect({ user: account.user, password, mechanism })
+        await kafka.ping()
+        await rig.sleep(1000)
+        rig.network.cut()
+        await kafka.ping()
+        assert.ok(rig.nowMs >= 5000)
+        assert.match(String(rig.warnings), /refused the login/)
+      }),
+    )
+  }
+
+  it(
+    'fails at once if the first password is wrong or missing, and names a function that throws or hangs',
+    rigged(one, async rig => {
+      requireLogins(rig, passwordMechanisms)
+      const using = (password: () => unknown) =>
+        refusalOf(rig, { user: account.user, password: password as never, timeoutMs: 2000, requestTimeoutMs: 900 })
+      assert.match(await using(() => 'hunter2'), /^REFUSED.*Check user and password/)
+      assert.match(await using(() => undefined), /^CONFIG The password must be a string/)
+      assert.match(await using(() => assert.fail('no vault')), /^TIMED_OUT.*password function failed: no vault/)
+      assert.match(await using(() => new Promise(() => {})), /^TIMED_OUT.*Check the password function/)
+    }),
+  )
+})
+
 describe('a login with a token', () => {
   const withTokens = (test: (rig: Rig) => Promise<void>) =>
     rigged(one, rig => {

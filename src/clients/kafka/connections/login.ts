@@ -7,14 +7,12 @@ import { causesOf } from '../../shared/error-text.ts'
 import { KafkaError } from '../api/errors.ts'
 import type { HashName, Host } from '../api/host.ts'
 import { messageOf } from '../core/failures.ts'
-import { type Credentials, passwordMechanisms } from '../core/settings.ts'
+import { type Credentials, isLoginText, passwordMechanisms, secretFunctionOf } from '../core/settings.ts'
 import { quoted } from './broker-errors.ts'
 import { type Request, requests } from './requests.ts'
 
 export type Send = <A extends Api>(request: Request<A>, body: Draft<A['request']>) => Promise<Body<A['response']>>
 type Step = (message: string) => Promise<string>
-type Password = Extract<Credentials, { user: string }>
-type Token = Extract<Credentials, { extensions: string[] }>
 
 /** Fewer iterations would make a recorded exchange easy to crack, and more would let a server stall the client. */
 const iterationsMin = 4096
@@ -51,7 +49,7 @@ export class SaslLogin implements Login {
   }
 
   async run(send: Send, broker: string, signal: AbortSignal = new AbortController().signal): Promise<Session> {
-    const credentials = this.#credentials
+    const { user, extensions } = this.#credentials
     const mechanism = this.#mechanisms[0] as string
     const { errorCode, mechanisms: offered } = await send(requests.saslHandshake, { mechanism })
     if (errorCode !== 0) throw this.#handshakeError(broker, mechanism, errorCode, offered)
@@ -62,9 +60,11 @@ export class SaslLogin implements Login {
       lifetimeMs = response.sessionLifetimeMs
       return response.authBytes.toString()
     }
-    if (credentials.user === undefined) await this.#bearer(step, credentials, broker, signal)
-    else if (mechanism === 'PLAIN') await step(`\0${credentials.user}\0${credentials.password}`)
-    else await this.#scram(step, credentials, mechanism === 'SCRAM-SHA-512' ? 'sha512' : 'sha256', broker)
+    const secret = await this.#currentSecret(signal)
+    if (user === undefined) await this.#bearer(step, secret, extensions, broker)
+    else if (!isLoginText(secret)) throw new KafkaError('CONFIG', 'The password must be a string that is not empty.')
+    else if (mechanism === 'PLAIN') await step(`\0${user}\0${secret}`)
+    else await this.#scram(step, user, secret, mechanism === 'SCRAM-SHA-512' ? 'sha512' : 'sha256', broker)
     this.#hasSucceeded = true
     return { lifetimeMs, isRenewable: lifetimeMs > 0 }
   }
@@ -96,25 +96,29 @@ export class SaslLogin implements Login {
     offered: readonly string[],
     { errorCode, errorMessage }: { readonly errorCode: number; readonly errorMessage: string | null },
   ): KafkaError {
-    const { user, token } = this.#credentials
+    const { user } = this.#credentials
     const others = passwordMechanisms.filter(name => name !== mechanism && offered.includes(name))
     const orElse = others.length === 0 ? '' : `, or set mechanism to the one that the user has: ${others.join(' or ')}`
     const advice = user === undefined ? 'Check the token.' : `Check user and password${orElse}.`
-    // A function whose tokens have worked may have returned one just as it expired.
-    const mayPass = typeof token === 'function' && this.#hasSucceeded
+    // A function whose secrets have worked may have returned one just as it expired or was rotated.
+    const mayPass = secretFunctionOf(this.#credentials) !== undefined && this.#hasSucceeded
     const isDenied = errorCode === kafkaErrors.SASL_AUTHENTICATION_FAILED && !mayPass
     const message = `The broker at ${broker} refused the login with ${mechanism}${quoted(errorMessage)}. ${advice}`
     const details = { brokerError: kafkaErrorName(errorCode), reason: errorMessage || undefined }
     return new KafkaError(isDenied ? 'REFUSED' : 'UNREACHABLE', message, details)
   }
 
-  async #bearer(step: Step, { token, extensions }: Token, broker: string, signal: AbortSignal): Promise<void> {
-    let current: unknown
+  async #currentSecret(signal: AbortSignal): Promise<unknown> {
+    const secret = this.#credentials.token ?? this.#credentials.password
     try {
-      current = typeof token === 'function' ? await token({ signal }) : token
+      return typeof secret === 'function' ? await secret({ signal }) : secret
     } catch (cause) {
-      throw new KafkaError('UNREACHABLE', `The token function failed: ${messageOf(cause)}${causesOf(cause)}`, { cause })
+      const problem = `The ${secretFunctionOf(this.#credentials)} function failed`
+      throw new KafkaError('UNREACHABLE', `${problem}: ${messageOf(cause)}${causesOf(cause)}`, { cause })
     }
+  }
+
+  async #bearer(step: Step, current: unknown, extensions: readonly string[], broker: string): Promise<void> {
     if (typeof current !== 'string' || !/^[\x21-\x7e]+$/.test(current.trim())) {
       throw new KafkaError('CONFIG', 'The token must be a string without spaces, and without "Bearer" before it.')
     }
@@ -126,7 +130,7 @@ export class SaslLogin implements Login {
   }
 
   /** As in Kafka, the name and the password are used as UTF-8, without normalization. */
-  async #scram(step: Step, { user, password }: Password, hash: HashName, broker: string): Promise<void> {
+  async #scram(step: Step, user: string, password: string, hash: HashName, broker: string): Promise<void> {
     const { hashes, random } = this.#host
     const impostor = (problem: string) =>
       new KafkaError('CONFIG', `The server at ${broker} ${problem}, so it may not be the broker. Check the address.`)
@@ -138,7 +142,7 @@ export class SaslLogin implements Login {
     if (!bothNonces.startsWith(nonce) || !(iterations >= iterationsMin && iterations <= iterationsMax)) {
       throw impostor('sent an invalid SCRAM challenge')
     }
-    const from = `${hash} ${iterations} ${salt}`
+    const from = `${hash} ${iterations} ${salt} ${password}`
     if (this.#derived?.from !== from) {
       this.#derived = { from, key: hashes.derive(hash, password, Buffer.from(salt, 'base64'), iterations) }
     }

@@ -86,9 +86,17 @@ function credentialsOf({ user, password, mechanism, token, tokenExtensions }: Co
     return { token, extensions }
   }
   if (!hasPassword) return null
-  const isText = (text: unknown): text is string => typeof text === 'string' && text !== '' && !text.includes('\0')
-  if (!isText(user) || !isText(password)) throw wrong('user and password must both be strings that are not empty.')
+  if (!isLoginText(user) || !(typeof password === 'function' || isLoginText(password)))
+    throw wrong('user and password must both be strings that are not empty. password may also be a function.')
   return { user, password, mechanism: mechanism && oneOf('mechanism', mechanism, passwordMechanisms) }
+}
+
+export const isLoginText = (text: unknown): text is string =>
+  typeof text === 'string' && text !== '' && !text.includes('\0')
+
+/** The option whose function gives the secret, if there is one. */
+export function secretFunctionOf(credentials: Credentials | null): 'token' | 'password' | undefined {
+  return (['token', 'password'] as const).find(name => typeof credentials?.[name] === 'function')
 }
 
 function addressesOf(brokers: unknown): Address[] {

@@ -1,23 +1,18 @@
-/** `createTopic()`, the client's only administration. */
-import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import { checkOptions, flag, wholeNumber } from '../shared/arguments.ts'
-import type { CreateTopicOptions } from './api/types.ts'
-import { brokerError, noLeader } from './connections/broker-errors.ts'
-import { ConnectionPool } from './connections/cluster.ts'
-import { requests } from './connections/requests.ts'
-import { topicName } from './core/arguments.ts'
-import { retrying } from './core/failures.ts'
-import { within } from './core/waits.ts'
-import type { ReaderDeps } from './reading/reader.ts'
+/** Creates topics. */
+import { kafkaErrors } from '../../../wire/kafka-errors.ts'
+import { checkOptions, flag, wholeNumber } from '../../shared/arguments.ts'
+import type { CreateTopicOptions } from '../api/types.ts'
+import { brokerError, noLeader } from '../connections/broker-errors.ts'
+import type { ConnectionPool } from '../connections/cluster.ts'
+import { requests } from '../connections/requests.ts'
+import { topicName } from '../core/arguments.ts'
+import { type AdminDeps, callOptionNames, runCall } from './call.ts'
 
-export async function createTopic(
-  { cluster, reporter, closed }: ReaderDeps,
-  name: string,
-  options: CreateTopicOptions,
-): Promise<void> {
-  checkOptions(options, ['partitions', 'replicationFactor', 'configs', 'ifNotExists'], 'createTopic()')
+export async function createTopic(deps: AdminDeps, name: string, options: CreateTopicOptions): Promise<void> {
+  const names = ['partitions', 'replicationFactor', 'configs', 'ifNotExists', ...callOptionNames]
+  checkOptions(options, names, 'createTopic()')
   const { partitions, replicationFactor, configs = {} } = options
-  const { host, settings } = cluster
+  const { cluster } = deps
   const topic = {
     name: topicName(name),
     numPartitions: partitions === undefined ? -1 : wholeNumber('partitions', partitions, 1, 2 ** 31 - 1),
@@ -26,11 +21,9 @@ export async function createTopic(
     assignments: [],
     configs: Object.entries(configs).map(([config, value]) => ({ name: config, value: String(value) })),
   }
-  const body = { topics: [topic], timeoutMs: Math.ceil(settings.requestTimeoutMs * 0.9) }
+  const body = { topics: [topic], timeoutMs: Math.ceil(cluster.settings.requestTimeoutMs * 0.9) }
   let mayExist = flag('ifNotExists', options.ifNotExists)
-  // The broker responds only when the topic is created, and other requests must not wait for that.
-  const pool = new ConnectionPool(cluster)
-  const create = async () => {
+  const create = async (pool: ConnectionPool) => {
     await cluster.describe([])
     const wasUncertain = mayExist
     // If this attempt gets no clear response, the next one may find the topic that it created.
@@ -49,12 +42,8 @@ export async function createTopic(
     if (metadata instanceof Error) throw metadata
     if (metadata?.leaders.includes(null)) throw noLeader(name, metadata.leaders.indexOf(null))
   }
-  const release = host.keepAlive()
-  await within(host.clock, settings.timeoutMs, [closed], async signal => {
-    await retrying(reporter, signal, create)
-    await retrying(reporter, signal, awaitLeaders)
-  }).finally(() => {
-    pool.close()
-    release()
+  await runCall(deps, options, async call => {
+    await call.retrying(() => create(call.pool))
+    await call.retrying(awaitLeaders)
   })
 }
