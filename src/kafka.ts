@@ -16,6 +16,7 @@ export {
 } from './clients/kafka/api/errors.ts'
 export type {
   AnyTopic,
+  AnyTopicOrPattern,
   Appended,
   Attempt,
   BatchHandler,
@@ -35,10 +36,12 @@ export type {
   ErrorListener,
   Handler,
   Kafka,
+  Logger,
   PartitionStatus,
   Position,
   ProduceOptions,
   ProducerRecord,
+  Reading,
   ReadOptions,
   RecordPlace,
   Secret,
@@ -46,6 +49,7 @@ export type {
   Topic,
   TopicOptions,
   TopicPartition,
+  TopicPattern,
   Transaction,
   Transactional,
 } from './clients/kafka/api/types.ts'

@@ -16,6 +16,7 @@ import { unlessAborted, within } from '../../clients/kafka/core/waits.ts'
 import { ClassicMember } from '../../clients/kafka/groups/classic-member.ts'
 import type { Generation } from '../../clients/kafka/groups/generation.ts'
 import { committedOffsets } from '../../clients/kafka/groups/offsets.ts'
+import { Subscription } from '../../clients/kafka/groups/subscription.ts'
 import { Cursor, type Problem } from '../../clients/kafka/reading/cursor.ts'
 import type { ClusterConnection, TopicFacts } from '../client/connection.ts'
 import { clusterAt } from '../client/kafka-client.ts'
@@ -92,8 +93,9 @@ class GroupReader {
   async run(): Promise<void> {
     const { group, signal } = this.#options
     const coordinator = new Coordinator(this.#client, 'group', group, sessionTimeoutMs / 2)
+    const subscription = new Subscription(this.#client, [this.#topic])
     const member = new ClassicMember({
-      ...{ cluster: this.#client, coordinator, reporter: this.#reporter, topics: [this.#topic], instanceId: null },
+      ...{ cluster: this.#client, coordinator, reporter: this.#reporter, subscription, instanceId: null },
       ...{ assignor: 'range', transactional: false, sessionTimeoutMs, rebalanceTimeoutMs: 2 * sessionTimeoutMs },
       onFatal: error => this.#failed.abort(error),
     })

@@ -7,6 +7,7 @@ import { createTopic } from './admin/topics.ts'
 import type { Host } from './api/host.ts'
 import type {
   AnyTopic,
+  AnyTopicOrPattern,
   Appended,
   ConsumeOptions,
   Consumer,
@@ -23,11 +24,12 @@ import { Cluster } from './connections/cluster.ts'
 import type { AnyHandler } from './consuming/attempt.ts'
 import { GroupConsumer } from './consuming/consumer.ts'
 import { consumeSettingsOf } from './consuming/options.ts'
-import { checkFunctions, checkSignal, topicName } from './core/arguments.ts'
+import { checkFunctions, checkSignal, isRegExp, topicName } from './core/arguments.ts'
 import { closedError, Reporter } from './core/failures.ts'
 import type { Settings } from './core/settings.ts'
-import { TopicFormat } from './core/topic-format.ts'
+import { type AnyRecord, TopicFormat } from './core/topic-format.ts'
 import { mapInOrder, unlessAborted, within } from './core/waits.ts'
+import { isMatch, Subscription } from './groups/subscription.ts'
 import type { Destination } from './producing/call.ts'
 import { Producer } from './producing/producer.ts'
 import { type ReaderDeps, readTopic } from './reading/reader.ts'
@@ -41,6 +43,12 @@ interface OwnTopic {
   readonly destination: Destination
 }
 
+/** A topic or a pattern, as a consumer needs it. */
+interface Source {
+  readonly wanted: string | RegExp
+  formatOf(topic: string): TopicFormat
+}
+
 const closeMsDefault = 30_000
 const produceOptions = ['timeoutMs', 'signal']
 const all = (places: Appended[]) => places
@@ -51,13 +59,14 @@ export class KafkaClient implements Kafka {
   readonly #producer: Producer
   readonly #transactor: Transactor | null
   readonly #topics = new WeakMap<AnyTopic, OwnTopic>()
+  readonly #sources = new WeakMap<AnyTopicOrPattern, Source>()
   readonly #consumers = new Set<GroupConsumer>()
   readonly #closed = new AbortController()
   #closing: Promise<void> | null = null
 
   constructor(host: Host, settings: Settings) {
     const cluster = new Cluster(host, settings)
-    const reporter = new Reporter(host, cluster.settings.onError)
+    const reporter = new Reporter(host, settings.onError, settings.logger)
     const callersTransaction = () => {
       const caller = host.context.getStore()
       return caller instanceof OpenTransaction ? caller : null
@@ -68,30 +77,27 @@ export class KafkaClient implements Kafka {
     this.#transactor = transactionalId === null ? null : new Transactor(cluster, reporter, transactionalId)
   }
 
-  readonly topic = ((name: string, options: TopicOptions<unknown, unknown> = {}) => {
+  readonly topic = ((name: string | RegExp, options: TopicOptions<unknown, unknown> = {}) => {
     checkOptions(options, ['schema', 'codec', 'keyCodec', 'partitioner', 'compression'], 'topic()')
     checkFunctions(options, ['partitioner'])
-    const format = new TopicFormat(topicName(name), options)
+    const format = new TopicFormat(isRegExp(name) ? String(name) : topicName(name), options)
+    if (isRegExp(name)) return this.#consumable({ wanted: name, formatOf: topic => new TopicFormat(topic, options) })
     const compression = oneOf('compression', options.compression ?? this.#deps.cluster.settings.compression, codecs)
     const destination = { name, compression, partitioner: options.partitioner, mayCreate: true }
-    const topic = {
+    const topic = Object.assign(this.#consumable({ wanted: name, formatOf: () => format }), {
       name,
-      owns: (record: TopicPartition) => record.topic === name,
       produce: (records: Records, how?: ProduceOptions) =>
         this.#produce(this.#producer, { destination, format }, records, how),
       read: (how: ReadOptions = {}) => readTopic(this.#deps, format, how),
-      consume: (handler: AnyHandler, how: ConsumeOptions): Consumer => this.#consume([topic], handler, how, false),
-      consumeBatches: (handler: AnyHandler, how: ConsumeOptions): Consumer =>
-        this.#consume([topic], handler, how, true),
-    }
+    })
     this.#topics.set(topic, { format, destination })
     return topic
   }) as OpenTopic
 
-  readonly consume = ((topics: readonly AnyTopic[], handler: AnyHandler, options: ConsumeOptions) =>
+  readonly consume = ((topics: readonly AnyTopicOrPattern[], handler: AnyHandler, options: ConsumeOptions) =>
     this.#consume(topics, handler, options, false)) as Kafka['consume']
 
-  readonly consumeBatches = ((topics: readonly AnyTopic[], handler: AnyHandler, options: ConsumeOptions) =>
+  readonly consumeBatches = ((topics: readonly AnyTopicOrPattern[], handler: AnyHandler, options: ConsumeOptions) =>
     this.#consume(topics, handler, options, true)) as Kafka['consumeBatches']
 
   readonly transaction: Kafka['transaction'] = async (callback, options = {}) => {
@@ -117,6 +123,17 @@ export class KafkaClient implements Kafka {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  #consumable(source: Source): AnyTopicOrPattern {
+    const topic = {
+      owns: (record: TopicPartition): record is AnyRecord => isMatch(source.wanted, record.topic),
+      consume: (handler: AnyHandler, how: ConsumeOptions): Consumer => this.#consume([topic], handler, how, false),
+      consumeBatches: (handler: AnyHandler, how: ConsumeOptions): Consumer =>
+        this.#consume([topic], handler, how, true),
+    }
+    this.#sources.set(topic, source)
+    return topic
   }
 
   #needTransactor(): Transactor {
@@ -170,20 +187,30 @@ export class KafkaClient implements Kafka {
     return runInSpan(`send ${destination.name}`, { kind: 3, attributes }, sendTraced)
   }
 
-  #consume(topics: readonly AnyTopic[], handler: AnyHandler, options: ConsumeOptions, inBatches: boolean): Consumer {
+  #consume(
+    topics: readonly AnyTopicOrPattern[],
+    handler: AnyHandler,
+    options: ConsumeOptions,
+    inBatches: boolean,
+  ): Consumer {
     const { cluster } = this.#deps
-    const known = (Array.isArray(topics) ? topics : []).map(topic => this.#topics.get(topic)?.format)
-    if (known.length === 0 || known.includes(undefined)) {
-      throw usageError("The first argument must be a list of this connection's topics, as in [kafka.topic('orders')].")
+    const sources = (Array.isArray(topics) ? topics : []).flatMap(topic => this.#sources.get(topic) ?? [])
+    if (sources.length === 0 || sources.length < topics.length) {
+      const example = "[kafka.topic('orders'), kafka.topic(/^events-/)]"
+      throw usageError(`The first argument must be a list of this connection's topics, as in ${example}.`)
     }
-    const formats = new Map((known as TopicFormat[]).map(format => [format.name, format]))
-    if (formats.size < known.length) throw usageError('The list has a topic twice.')
+    const wanted = sources.map(source => source.wanted)
+    if (new Set(wanted).size < wanted.length) throw usageError('The list has a topic twice.')
+    const sourceOf = (topic: string) =>
+      sources.find(source => source.wanted === topic) ?? sources.find(source => isMatch(source.wanted, topic))
     if (typeof handler !== 'function') throw usageError('The handler must be a function, and comes before the options.')
-    const settings = consumeSettingsOf([...formats.keys()], options, inBatches)
+    const settings = consumeSettingsOf(wanted, options, inBatches)
     if (this.#closing !== null) throw closedError()
-    const reporter = new Reporter(cluster.host, settings.onError ?? cluster.settings.onError)
+    const reporter = new Reporter(cluster.host, settings.onError ?? cluster.settings.onError, cluster.settings.logger)
     const consumer = new GroupConsumer({
-      ...{ cluster, reporter, settings, formats, handler },
+      ...{ cluster, reporter, settings, handler },
+      subscription: new Subscription(cluster, wanted, settings.deadLetters),
+      formatOf: topic => (sourceOf(topic) as Source).formatOf(topic),
       transactor: settings.transactional ? this.#needTransactor() : null,
       expose: open => this.#expose(open),
       produce: (name, record, via) => {

@@ -36,6 +36,19 @@ export interface ConnectOptions {
   readonly transactionTimeoutMs?: number | undefined
   /** Gets the errors that the client retries, and those of consumers. By default they are warnings of the process. */
   readonly onError?: ErrorListener | undefined
+  /** The client's rack or zone. It then reads from a replica there, if the brokers have a replica selector. */
+  readonly rack?: string | undefined
+  readonly logger?: Logger | undefined
+}
+
+/** Gets one line of text for each event. `console` fits, and so do the loggers of pino and winston. */
+export interface Logger {
+  /** Connections and retries. */
+  debug(message: string): unknown
+  /** Groups that a consumer joins, and partitions that come or go. */
+  info(message: string): unknown
+  /** Errors for which there is no `onError`. */
+  warn(message: string): unknown
 }
 
 /** A function returns the current secret. It is called for each login, so let it cache. Its signal aborts when that connection closes. */
@@ -54,25 +67,25 @@ export interface RecordPlace extends TopicPartition {
 }
 
 export interface Kafka extends AsyncDisposable {
-  /** Sends nothing. Values are JSON and keys are text, unless the options name other codecs. */
+  /** Sends nothing. Values are JSON and keys are text, unless the options name other codecs. A `RegExp` is for consumers. */
   readonly topic: OpenTopic
   /** Like a topic's `consume`, for several topics in one group. */
-  consume<Topics extends AnyTopic>(
+  consume<Topics extends AnyTopicOrPattern>(
     topics: readonly Topics[],
     handler: (record: DeliveryOf<Topics> & Transactional) => unknown,
     options: ConsumeOptions & { readonly transactional: true },
   ): Consumer
-  consume<Topics extends AnyTopic>(
+  consume<Topics extends AnyTopicOrPattern>(
     topics: readonly Topics[],
     handler: (record: DeliveryOf<Topics>) => unknown,
     options: ConsumeOptions,
   ): Consumer
-  consumeBatches<Topics extends AnyTopic>(
+  consumeBatches<Topics extends AnyTopicOrPattern>(
     topics: readonly Topics[],
     handler: BatchHandler<ValueOf<Topics>, KeyOf<Topics>, Transactional>,
     options: ConsumeBatchesOptions & { readonly transactional: true },
   ): Consumer
-  consumeBatches<Topics extends AnyTopic>(
+  consumeBatches<Topics extends AnyTopicOrPattern>(
     topics: readonly Topics[],
     handler: BatchHandler<ValueOf<Topics>, KeyOf<Topics>>,
     options: ConsumeBatchesOptions,
@@ -132,28 +145,32 @@ export interface CreateTopicOptions extends CallOptions {
 }
 
 /** The types of a topic follow from its schema and its codecs, or else from the type arguments. */
-export type OpenTopic = TopicOpener<{ readonly keyCodec: 'bytes' }, Buffer> &
-  TopicOpener<{ readonly keyCodec: 'json' }, unknown> &
-  (<Value = unknown>(name: string) => Topic<Value>) &
-  TopicOpener<unknown, string>
+export type OpenTopic = TopicOpeners<RegExp> & TopicOpeners<string>
 
-export interface TopicOpener<KeyOption, DefaultKey> {
+type TopicOpeners<Name> = TopicOpener<Name, { readonly keyCodec: 'bytes' }, Buffer> &
+  TopicOpener<Name, { readonly keyCodec: 'json' }, unknown> &
+  (<Value = unknown>(name: Name) => Opened<Name, Value, string>) &
+  TopicOpener<Name, unknown, string>
+
+type Opened<Name, Value, Key, Input = Value> = Name extends string ? Topic<Value, Key, Input> : TopicPattern<Value, Key>
+
+export interface TopicOpener<Name, KeyOption, DefaultKey> {
   <Output, Key = DefaultKey, Input = Output>(
-    name: string,
+    name: Name,
     options: TopicOptions<unknown, Key> & KeyOption & { readonly schema: StandardSchema<Input, Output> },
-  ): Topic<Output, Key, Input>
+  ): Opened<Name, Output, Key, Input>
   <Value extends string = string, Key = DefaultKey>(
-    name: string,
+    name: Name,
     options: TopicOptions<never, Key> & KeyOption & { readonly codec: 'string' },
-  ): Topic<Value, Key>
+  ): Opened<Name, Value, Key>
   <Value extends Buffer = Buffer, Key = DefaultKey>(
-    name: string,
+    name: Name,
     options: TopicOptions<never, Key> & KeyOption & { readonly codec: 'bytes' },
-  ): Topic<Value, Key, Uint8Array>
+  ): Opened<Name, Value, Key, Uint8Array>
   <Value = unknown, Key = DefaultKey>(
-    name: string,
+    name: Name,
     options: (TopicOptions<Value, Key> & KeyOption) | NoOptions<KeyOption>,
-  ): Topic<Value, Key>
+  ): Opened<Name, Value, Key>
 }
 
 type NoOptions<KeyOption> = unknown extends KeyOption ? undefined : never
@@ -200,7 +217,7 @@ export type SchemaResult<Output> =
     }
 
 /** `Input` differs from `Value` if the schema transforms values: producers give the one, and consumers get the other. */
-export interface Topic<Value = unknown, Key = string, Input = Value> {
+export interface Topic<Value = unknown, Key = string, Input = Value> extends TopicPattern<Value, Key> {
   readonly name: string
   /**
    * Resolves when the broker has confirmed the record. Concurrent calls share batches, and the records of a partition
@@ -214,13 +231,17 @@ export interface Topic<Value = unknown, Key = string, Input = Value> {
     records: ProducerRecord<Input, Key> | readonly ProducerRecord<Input, Key>[],
     options?: ProduceOptions,
   ): Promise<Appended | Appended[]>
-  /** Whether the record is of this topic. In a handler of several topics, it tells the compiler which. */
-  owns(record: TopicPartition): record is ConsumedRecord<Value, Key>
   /**
    * Reads without a group. Each partition's records come in order. The iteration throws `NOT_FOUND`, `OUT_OF_RANGE` if
    * records were deleted or truncated under it, `CORRUPT`, and `INVALID_RECORD`.
    */
-  read(options?: ReadOptions): AsyncGenerator<ConsumedRecord<Value, Key>, void>
+  read(options?: ReadOptions): Reading<Value, Key>
+}
+
+/** The topics that match a `RegExp`, including those that appear later. A single topic has these calls too. */
+export interface TopicPattern<Value = unknown, Key = string> {
+  /** Whether the record is of this topic. In a handler of several topics, it tells the compiler which. */
+  owns(record: TopicPartition): record is ConsumedRecord<Value, Key>
   /** Joins a group, and runs `handler` for each record at least once. */
   consume(
     handler: Handler<Value, Key, Transactional>,
@@ -235,10 +256,11 @@ export interface Topic<Value = unknown, Key = string, Input = Value> {
   consumeBatches(handler: BatchHandler<Value, Key>, options: ConsumeBatchesOptions): Consumer
 }
 
-export type AnyTopic = Pick<Topic<unknown, unknown>, 'name' | 'read'>
+export type AnyTopic = Pick<Topic<unknown, unknown>, 'name' | 'read' | 'owns'>
+export type AnyTopicOrPattern = Pick<TopicPattern<unknown, unknown>, 'owns'>
 export type DeliveryOf<T> = T extends unknown ? Delivery<ValueOf<T>, KeyOf<T>> : never
-export type ValueOf<T> = T extends Pick<Topic<infer Value, infer _>, 'read'> ? Value : never
-export type KeyOf<T> = T extends Pick<Topic<infer _, infer Key>, 'read'> ? Key : never
+export type ValueOf<T> = T extends Pick<TopicPattern<infer Value, infer _>, 'owns'> ? Value : never
+export type KeyOf<T> = T extends Pick<TopicPattern<infer _, infer Key>, 'owns'> ? Key : never
 
 export interface ProducerRecord<Value = unknown, Key = string> {
   /** Records with the same key go to the same partition, as with Java's producer. */
@@ -282,14 +304,22 @@ export type Position = 'earliest' | 'latest' | number | Date
 export interface ReadOptions {
   /** Defaults to all partitions. */
   readonly partition?: number | readonly number[]
-  /** `'earliest'` by default. It applies when the iteration begins. */
-  readonly from?: Position
+  /** `'earliest'` by default, and for the partitions that `{ 0: 1500, 2: 'latest' }` leaves out. It applies when the read begins. */
+  readonly from?: Position | Readonly<Record<number, Position>>
   /** `'end'`, the default, stops at the end offsets that apply when the iteration begins. */
   readonly until?: 'end' | 'never'
   /** `'committed'`, the default, hides aborted transactions, and waits for open ones. */
   readonly isolation?: 'committed' | 'uncommitted'
   /** Makes a read to the end throw `CANCELLED`. With `until: 'never'`, it ends the iteration without an error. */
   readonly signal?: AbortSignal
+}
+
+/** A read begins with its loop, or when one of its promises is first used. They reject if it fails or ends first. */
+export interface Reading<Value = unknown, Key = string> extends AsyncGenerator<ConsumedRecord<Value, Key>, void> {
+  /** Resolves when the start of each partition is fixed, so that no later record is missed. */
+  readonly ready: Promise<void>
+  /** Resolves when the loop has handled all records that were confirmed before the read began. */
+  readonly caughtUp: Promise<void>
 }
 
 export interface Attempt {
@@ -360,6 +390,11 @@ export interface ConsumeBatchesOptions extends Omit<ConsumeOptions, 'order'> {
 }
 
 export interface Consumer extends AsyncDisposable {
+  /**
+   * Resolves when the consumer has joined its group, `onAssigned` has run, and its start is fixed, so that the group
+   * misses no later record. Rejects if the consumer fails or is stopped first.
+   */
+  readonly ready: Promise<void>
   /**
    * Resolves when the consumer has stopped. Rejects if it cannot go on, as after a denial. Without an `onError`, a
    * rejection that the program does not handle ends the process.

@@ -6,7 +6,7 @@ import type { Api } from '../../../wire/api-keys.ts'
 import type { Body } from '../../../wire/messages/schema.ts'
 import { KafkaError } from '../api/errors.ts'
 import { type Address, addressText, type Host } from '../api/host.ts'
-import { closedError } from '../core/failures.ts'
+import { closedError, log } from '../core/failures.ts'
 import type { Settings } from '../core/settings.ts'
 import { brokerError, throttled } from './broker-errors.ts'
 import { Connection, type ConnectionDeps, type RequestBody } from './connection.ts'
@@ -69,7 +69,10 @@ export class ConnectionPool {
     const known = this.#open.get(broker.key)
     if (known !== undefined && !known.isStale) return known
     for (const connection of this.#open.values()) if (connection.isStale) connection.close()
+    const debug = (message: string) => log(this.#cluster.host, this.#cluster.settings.logger, 'debug', message)
+    debug(`Connecting to ${addressText(broker)}.`)
     const connection = new Connection(this.#cluster, broker, error => {
+      debug(error.code === 'CLOSED' ? `Closed a connection to ${addressText(broker)}.` : error.message)
       this.#open.delete(broker.key)
       if (error.code !== 'CLOSED') this.#cluster.noteFailure(broker)
     })
@@ -175,13 +178,7 @@ export class Cluster implements ConnectionDeps {
     this.noteLookup()
     const asked = { topics: names.map(name => ({ name })), allowAutoTopicCreation: mayCreate }
     const { brokers, topics, clusterId } = await this.request(requests.metadata, asked)
-    const byId = new Map(brokers.map(broker => [broker.nodeId, brokerAt(broker)]))
-    // Such a broker knows no topic either, and refuses to create one.
-    if (byId.size === 0) {
-      this.moveOn()
-      throw new KafkaError('UNREACHABLE', 'The cluster lists no brokers, as happens while it starts.')
-    }
-    this.#brokers = byId
+    const byId = this.#noteBrokers(brokers)
     const byName = new Map(topics.map(topic => [topic.name, topic]))
     const metadataOf = (name: string): TopicMetadata | TidelogError => {
       const topic = byName.get(name)
@@ -201,5 +198,22 @@ export class Cluster implements ConnectionDeps {
       return { clusterId, topicId: topic.topicId === noTopicId ? null : topic.topicId, leaders }
     }
     return new Map(names.map(name => [name, metadataOf(name)]))
+  }
+
+  /** Makes one attempt. Leaves out the internal topics, and those that the user may not describe. */
+  async topicNames(): Promise<string[]> {
+    const { brokers, topics } = await this.request(requests.metadata, { topics: null, allowAutoTopicCreation: false })
+    this.#noteBrokers(brokers)
+    return topics.flatMap(({ name, isInternal }) => (isInternal || name === null ? [] : [name]))
+  }
+
+  #noteBrokers(brokers: readonly (Address & { readonly nodeId: number })[]): ReadonlyMap<number, Broker> {
+    // Such a broker knows no topic either, and refuses to create one.
+    if (brokers.length === 0) {
+      this.moveOn()
+      throw new KafkaError('UNREACHABLE', 'The cluster lists no brokers, as happens while it starts.')
+    }
+    this.#brokers = new Map(brokers.map(broker => [broker.nodeId, brokerAt(broker)]))
+    return this.#brokers
   }
 }

@@ -22,7 +22,7 @@ export interface AssignmentDeps extends Omit<DispatcherDeps, 'onIdle' | 'onProgr
   /** Null unless the consumer is transactional. */
   readonly transactor: Transactor | null
   readonly fetcher: Fetcher
-  readonly formats: ReadonlyMap<string, TopicFormat>
+  readonly formatOf: (topic: string) => TopicFormat
 }
 
 /** The wait before an unreadable batch is fetched again. Another replica may serve it then. */
@@ -83,6 +83,11 @@ export class Assignment {
     })
   }
 
+  /** False while a seek to the end or to a date awaits its offset. A record that is sent meanwhile may be passed over. */
+  get isPlaced(): boolean {
+    return this.#sought.values().every(({ start }) => start === null || start === 'earliest')
+  }
+
   /** The partitions that it has beside these. */
   except(partitions: readonly TopicPartition[]): PartitionWork[] {
     const names = new Set(partitions.map(nameOf))
@@ -97,12 +102,12 @@ export class Assignment {
 
   /** Adds the partitions at the group's offsets. They can be sought at once, and wait for `start`. */
   async add(partitions: readonly TopicPartition[]): Promise<PartitionWork[]> {
-    const { reporter, fetcher, formats, settings, ending } = this.#deps
+    const { reporter, fetcher, formatOf, settings, ending } = this.#deps
     if (partitions.length === 0) return []
     const loaded = await retrying(reporter, ending, () => this.#load(partitions))
     return loaded.map(({ topic, partition, source, offset }) => {
       const cursor = new Cursor(reporter, topic, partition, offset ?? 'earliest')
-      const work = new PartitionWork(cursor, formats.get(topic) as TopicFormat, settings, () => fetcher.take(cursor))
+      const work = new PartitionWork(cursor, formatOf(topic), settings, () => fetcher.take(cursor))
       work.source = source
       this.#works.set(cursor, work)
       return work

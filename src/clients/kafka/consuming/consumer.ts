@@ -15,17 +15,21 @@ import type { Consumer, ConsumerStatus, TopicPartition } from '../api/types.ts'
 import { Coordinator } from '../connections/coordinator.ts'
 import { checkedPosition } from '../core/arguments.ts'
 import { isPassing, messageOf, type Reporter, retrying } from '../core/failures.ts'
+import { Milestone } from '../core/milestone.ts'
 import { pause, unlessAborted, within } from '../core/waits.ts'
 import { ClassicMember } from '../groups/classic-member.ts'
 import type { Generation, GroupMember } from '../groups/generation.ts'
 import { HeartbeatMember } from '../groups/heartbeat-member.ts'
 import { commitStarts } from '../groups/latest-start.ts'
+import type { Subscription } from '../groups/subscription.ts'
 import { Fetcher } from '../reading/fetcher.ts'
 import { openMsMax } from '../transactions/transactor.ts'
 import { Assignment, type AssignmentDeps } from './assignment.ts'
 import { LateHandlers } from './late-handlers.ts'
 
-export type ConsumerDeps = Omit<AssignmentDeps, 'fetcher' | 'lateHandlers' | 'isPaused' | 'ending'>
+export type ConsumerDeps = Omit<AssignmentDeps, 'fetcher' | 'lateHandlers' | 'isPaused' | 'ending'> & {
+  readonly subscription: Subscription
+}
 
 /** How long the member keeps trying its last commit, and to leave the group. */
 const lastCommitMs = 8000
@@ -33,6 +37,8 @@ const leaveMs = 2000
 const forEver = Number.POSITIVE_INFINITY
 
 export class GroupConsumer implements Consumer {
+  readonly #ready = new Milestone()
+  readonly ready = this.#ready.promise
   readonly done: Promise<void>
   /** As `done`, but never rejects. */
   readonly ended: Promise<void>
@@ -49,6 +55,8 @@ export class GroupConsumer implements Consumer {
   readonly #cutOff = new AbortController()
   readonly #stopTimers: Timer[] = []
   #assignment: Assignment | null = null
+  /** The assignment whose `onAssigned` has succeeded. */
+  #started: Assignment | null = null
   #failure: { readonly error: unknown } | null = null
   /** With `from: 'latest'`, until the partitions without an offset have one, or are known to need none. */
   #needsStarts: boolean
@@ -57,7 +65,7 @@ export class GroupConsumer implements Consumer {
   #isStopped = false
 
   constructor(deps: ConsumerDeps) {
-    const { cluster, reporter, settings, formats } = deps
+    const { cluster, reporter, settings, subscription } = deps
     const { group, sessionTimeoutMs, graceMs, isolation, signal } = settings
     this.#deps = deps
     this.#clock = cluster.host.clock
@@ -70,13 +78,16 @@ export class GroupConsumer implements Consumer {
     )
     this.#member = new (settings.protocol === 'classic' ? ClassicMember : HeartbeatMember)({
       ...settings,
-      ...{ cluster, reporter, coordinator: this.#coordinator, topics: [...formats.keys()] },
+      ...{ cluster, reporter, coordinator: this.#coordinator, subscription },
       // The handlers and `onRevoked` each get the grace time. A heartbeat may bring the news late.
       rebalanceTimeoutMs: 2 * graceMs + lastCommitMs + sessionTimeoutMs,
       onFatal: error => this.#fail(error),
     })
     this.#fetcher = new Fetcher(cluster, reporter, isolation, {
-      onChange: cursor => this.#assignment?.onChange(cursor),
+      onChange: cursor => {
+        this.#assignment?.onChange(cursor)
+        this.#checkReady()
+      },
       onMetadata: (topic, metadata) => this.#assignment?.onMetadata(topic, metadata),
       onError: error => isPassing(error) || this.#fail(error),
     })
@@ -168,20 +179,26 @@ export class GroupConsumer implements Consumer {
     await within(this.#clock, leaveMs, [this.#cutOff.signal], signal => this.#member.leave(signal)).catch(() => {})
     this.#coordinator.close()
     this.#isStopped = true
+    this.#ready.miss(
+      this.#failure?.error ?? new TidelogError('CLOSED', 'The consumer was stopped before it was ready.'),
+    )
     for (const timer of this.#stopTimers) timer.cancel()
+    this.#log('has stopped')
     if (this.#failure === null) return
     if (this.#reporter.listener !== undefined) this.#reporter.report(this.#failure.error)
     throw this.#failure.error
   }
 
   async #commitStarts(signal: AbortSignal, generation?: Generation): Promise<void> {
-    const { cluster, reporter, formats, settings } = this.#deps
+    const { cluster, reporter, subscription, settings } = this.#deps
     const { isolation } = settings
-    const deps = { cluster, reporter, isolation, coordinator: this.#coordinator, topics: [...formats.keys()] }
+    const topics = await retrying(reporter, signal, () => subscription.refresh())
+    const deps = { cluster, reporter, isolation, coordinator: this.#coordinator, topics }
     this.#needsStarts = !(await retrying(reporter, signal, () => commitStarts(deps, signal, generation)))
   }
 
   async #serve(generation: Generation): Promise<void> {
+    this.#log(`has joined as ${generation.member.memberId}, in generation ${generation.member.generationId}`)
     await within(this.#clock, forEver, [generation.ending, this.#stopping.signal], async ending => {
       try {
         await this.#follow(generation, ending)
@@ -225,6 +242,7 @@ export class GroupConsumer implements Consumer {
   async #take(assignment: Assignment, partitions: readonly TopicPartition[], ending: AbortSignal): Promise<void> {
     const works = await assignment.add(partitions)
     this.#assignment = assignment
+    if (partitions.length > 0) this.#log(`has got ${listOf(partitions)}`)
     const { onAssigned } = this.#deps.settings
     const call = async () => partitions.length > 0 && onAssigned?.(partitions, this)
     // The hook may load the positions from elsewhere, so no record is handled until it has succeeded.
@@ -232,7 +250,14 @@ export class GroupConsumer implements Consumer {
       await pause(this.#clock, backoffMs(failures, 100, 30_000), ending)
       ending.throwIfAborted()
     }
-    if (!ending.aborted) assignment.start(works)
+    if (ending.aborted) return
+    assignment.start(works)
+    this.#started = assignment
+    this.#checkReady()
+  }
+
+  #checkReady(): void {
+    if (this.#ready.isPending && this.#started?.isPlaced) this.#ready.reach()
   }
 
   /** Gives up all partitions except `kept`. With null, the assignment ends. */
@@ -254,9 +279,11 @@ export class GroupConsumer implements Consumer {
     assignment.remove(works)
     if (kept === null) {
       assignment.close()
+      this.#started = null
       this.#assignment = null
     }
     const partitions = works.map(({ cursor: { topic, partition } }) => ({ topic, partition }))
+    if (partitions.length > 0) this.#log(`has ${lost.aborted ? 'lost' : 'given up'} ${listOf(partitions)}`)
     const call = async () => partitions.length > 0 && onRevoked?.(partitions, { isLost: lost.aborted })
     await this.#awaitHook('onRevoked', call())
   }
@@ -278,4 +305,13 @@ export class GroupConsumer implements Consumer {
       return false
     }
   }
+
+  #log(event: string): void {
+    this.#reporter.log('info', `The consumer of the group ${this.#deps.settings.group} ${event}.`)
+  }
+}
+
+function listOf(partitions: readonly TopicPartition[]): string {
+  const topics = Map.groupBy(partitions, ({ topic }) => topic)
+  return Array.from(topics, ([topic, some]) => `${topic} [${some.map(({ partition }) => partition)}]`).join(', ')
 }

@@ -18,7 +18,7 @@ const foreignNames = {
 const dayMs = 86_400_000
 
 export function consumeSettingsOf(
-  topics: readonly string[],
+  topics: readonly (string | RegExp)[],
   options: ConsumeOptions & ConsumeBatchesOptions,
   inBatches: boolean,
 ) {

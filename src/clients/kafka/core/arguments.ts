@@ -5,6 +5,8 @@ import type { Position } from '../api/types.ts'
 /** Not `instanceof`, because a test runner may give the program a realm of its own. */
 export const isDate = (value: unknown): value is Date => Object.prototype.toString.call(value) === '[object Date]'
 
+export const isRegExp = (value: unknown): value is RegExp => Object.prototype.toString.call(value) === '[object RegExp]'
+
 export function checkedPosition(name: string, position: Position): Position {
   if (position === 'earliest' || position === 'latest') return position
   if (Number.isSafeInteger(position) && (position as number) >= 0) return position

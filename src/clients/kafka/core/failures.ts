@@ -4,18 +4,25 @@ import { BoundedMap } from '../../../base/bounded-map.ts'
 import { asError, type ErrorCode, TidelogError } from '../../../base/errors.ts'
 import { type ErrorDetails, KafkaError } from '../api/errors.ts'
 import type { Host } from '../api/host.ts'
-import type { ConsumerStatus, ErrorListener, RecordPlace } from '../api/types.ts'
+import type { ConsumerStatus, ErrorListener, Logger, RecordPlace } from '../api/types.ts'
 import { pause, unlessAborted } from './waits.ts'
 
 const passingCodes: ReadonlySet<ErrorCode> = new Set(['UNREACHABLE', 'NOT_FOUND', 'TIMED_OUT', 'OVERLOADED', 'CORRUPT'])
 /** A leader's move or a reconnect that ends sooner than this is not worth a report. */
 const quietMs = 1000
 const repeatMs = 30_000
+/** Many partitions may meet one failure. The logger gets it once in this time. */
+const logRepeatMs = 1000
 
 export const isPassing = (error: unknown): error is TidelogError =>
   error instanceof TidelogError && passingCodes.has(error.code)
 
-/** Gives errors to an `onError`, or else to the host. */
+/** A logger that throws or rejects must not stop the client. */
+export function log(host: Host, logger: Logger | undefined, level: keyof Logger, message: string): void {
+  if (logger !== undefined) new Promise(resolve => resolve(logger[level](message))).catch(error => host.warn(error))
+}
+
+/** Gives errors to an `onError`, or else to the logger or the host. */
 export class Reporter {
   readonly host: Host
   readonly listener: ErrorListener | undefined
@@ -23,8 +30,11 @@ export class Reporter {
   /** Sees each failure that the client is about to retry, however briefly it has lasted. */
   onRetry: ((error: TidelogError, lastedMs: number) => void) | null = null
   readonly #reportedMs = new BoundedMap<string, number>(100)
+  readonly #loggedMs = new BoundedMap<string, number>(100)
+  readonly #logger: Logger | undefined
 
-  constructor(host: Host, listener: ErrorListener | undefined) {
+  constructor(host: Host, listener: ErrorListener | undefined, logger?: Logger) {
+    this.#logger = logger
     this.host = host
     this.listener = listener
   }
@@ -36,10 +46,10 @@ export class Reporter {
     if (listener !== undefined) {
       // A listener that throws or rejects must not stop the client.
       new Promise(resolve => resolve(listener(error, record))).catch(failure => host.warn(failure))
-    } else if (record === undefined || error instanceof KafkaError) host.warn(error)
+    } else if (record === undefined || error instanceof KafkaError) this.#warn(error)
     else {
       const message = `The handler failed for ${placeText(record)}: ${messageOf(error)}`
-      host.warn(new KafkaError('HANDLER_FAILED', message, { ...record, cause: error }))
+      this.#warn(new KafkaError('HANDLER_FAILED', message, { ...record, cause: error }))
     }
   }
 
@@ -50,6 +60,22 @@ export class Reporter {
     if (nowMs - (this.#reportedMs.get(error.message) ?? Number.NEGATIVE_INFINITY) < repeatMs) return
     this.#reportedMs.set(error.message, nowMs)
     this.report(error)
+  }
+
+  log(level: keyof Logger, message: string): void {
+    log(this.host, this.#logger, level, message)
+  }
+
+  logRetry({ message }: Error): void {
+    const nowMs = this.host.clock.monotonicMs()
+    if (nowMs - (this.#loggedMs.get(message) ?? Number.NEGATIVE_INFINITY) < logRepeatMs) return
+    this.#loggedMs.set(message, nowMs)
+    this.log('debug', `Retrying: ${message}`)
+  }
+
+  #warn(error: Error): void {
+    if (this.#logger === undefined) this.host.warn(error)
+    else this.log('warn', error.message)
   }
 }
 
@@ -95,6 +121,7 @@ export class Failures {
     const jitter = 0.75 + random.bytes(1).readUInt8() / 512
     this.retryAtMs = nowMs + backoffMs(this.#count++, 20, 1000) * jitter
     this.last = error
+    this.#reporter.logRetry(error)
     this.#reporter.onRetry?.(error, this.lastedMs)
     if (this.lastedMs >= quietMs) this.#reporter.reportSparingly(error)
   }

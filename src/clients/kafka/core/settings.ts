@@ -14,7 +14,7 @@ export const passwordMechanisms = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN'] as
 const names = [
   ...['clientId', 'tls', 'user', 'password', 'mechanism', 'token', 'tokenExtensions', 'acks', 'compression'],
   ...['bufferBytes', 'timeoutMs', 'requestTimeoutMs', 'transactionalId', 'transactionTimeoutMs', 'onError'],
-  'requestBytes',
+  ...['requestBytes', 'rack', 'logger'],
 ] satisfies string[]
 
 /** Options of other clients, and what to use instead. */
@@ -38,7 +38,7 @@ const wrong = (message: string) => new TidelogError('CONFIG', message)
 
 export function checkedOptions(options: ConnectOptions) {
   checkOptions(options, names, 'connect()', foreignNames)
-  const { clientId = 'tidelog-kafka', tls = false, acks = 'all', onError } = options
+  const { clientId = 'tidelog-kafka', tls = false, acks = 'all', onError, rack, logger } = options
   if (typeof clientId !== 'string' || Buffer.byteLength(clientId) > 1000) {
     throw wrong('clientId must be a string of at most 1,000 bytes.')
   }
@@ -47,6 +47,8 @@ export function checkedOptions(options: ConnectOptions) {
   }
   if (acks !== 'all' && acks !== 1) throw wrong("acks must be 'all' or 1.")
   if (onError !== undefined && typeof onError !== 'function') throw wrong('onError must be a function.')
+  if (logger !== undefined && [logger?.debug, logger?.info, logger?.warn].some(one => typeof one !== 'function'))
+    throw wrong('logger must have the functions debug, info and warn, as console does.')
   const { transactionalId = null, transactionTimeoutMs } = options
   if (transactionalId === null && transactionTimeoutMs !== undefined)
     throw wrong('transactionTimeoutMs needs a transactionalId.')
@@ -67,7 +69,9 @@ export function checkedOptions(options: ConnectOptions) {
     requestTimeoutMs,
     // Shorter, because the client may have other brokers to try.
     connectTimeoutMs: requestTimeoutMs / 3,
+    rack: rack === undefined ? null : shortName('rack', rack),
     onError,
+    logger,
   }
 }
 

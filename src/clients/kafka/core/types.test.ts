@@ -1,5 +1,5 @@
 /** What the compiler infers from the public types. `npm run check` judges this file; none of it runs. */
-import type { Appended, Codec, ConsumedRecord, Kafka, StandardSchema, Topic } from '../api/types.ts'
+import type { Appended, Codec, ConsumedRecord, Kafka, StandardSchema, Topic, TopicPattern } from '../api/types.ts'
 
 type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false
 /** Compiles only if the value has exactly the expected type. */
@@ -62,6 +62,15 @@ export async function consumersGetTheOutputOrATombstone(): Promise<void> {
   orders.consumeBatches(records => has<readonly ConsumedRecord<Order>[]>()(records), { group: 'g' })
   // @ts-expect-error: a consumer needs a group.
   orders.consume(() => {}, {})
+}
+
+export function aPatternHasTheTypesOfATopic(): void {
+  has<TopicPattern<Order, string>>()(kafka.topic<Order>(/t/))
+  has<TopicPattern<Order, Buffer>>()(kafka.topic(/t/, { schema, keyCodec: 'bytes' }))
+  const sources = [kafka.topic(/t/, { schema }), kafka.topic<Refund>('refunds')]
+  kafka.consume(sources, ({ value }) => has<Order | Refund | null>()(value), { group: 'g' })
+  // @ts-expect-error: a record goes to one topic.
+  kafka.topic(/t/).produce({ value: 1 })
 }
 
 export function severalTopicsGiveAUnionThatOwnsNarrows(): void {

@@ -54,10 +54,11 @@ export class ClassicMember implements GroupMember {
   /** Retries until the member is in the group. */
   join(signal: AbortSignal): Promise<Generation> {
     return retrying(this.#deps.reporter, signal, async () => {
+      const topics = await this.#deps.subscription.refresh()
       // A denial of a topic shows here, even if the member gets none of its partitions.
-      const counts = await this.#count(this.#deps.topics)
+      const counts = await this.#count(topics)
       for (let rounds = 1; ; rounds++) {
-        const result = await this.#joinOnce(counts, signal)
+        const result = await this.#joinOnce({ topics, counts }, signal)
         if (result instanceof Generation) return result
         // A coordinator may store a static member's new id only with its assignment, so the next one may not know it.
         const isForgotten = result.errorCode === kafkaErrors.FENCED_INSTANCE_ID && this.#memberId !== this.#syncedId
@@ -81,12 +82,13 @@ export class ClassicMember implements GroupMember {
     })
   }
 
-  async #joinOnce(ownCounts: Counts, signal: AbortSignal): Promise<Generation | { readonly errorCode: number }> {
-    const { cluster, coordinator, topics, instanceId, assignor, sessionTimeoutMs, rebalanceTimeoutMs } = this.#deps
+  async #joinOnce(own: Watched, signal: AbortSignal): Promise<Generation | { readonly errorCode: number }> {
+    const { cluster, coordinator, reporter, subscription } = this.#deps
+    const { instanceId, assignor, sessionTimeoutMs, rebalanceTimeoutMs } = this.#deps
     const groupId = coordinator.key
     // The coordinator may wait for the session of a member that has crashed. If it waits longer, the member asks again.
     const waitMs = cluster.settings.requestTimeoutMs + sessionTimeoutMs
-    const metadata = encodeSubscription(topics, this.#userData)
+    const metadata = encodeSubscription(own.topics, this.#userData)
     const protocols = protocolNames[assignor === 'roundrobin' ? assignor : 'range'].map(name => ({ name, metadata }))
     const offer = {
       groupId,
@@ -115,7 +117,7 @@ export class ClassicMember implements GroupMember {
     const isRestart = instanceId !== null && this.#syncedId === null
     this.#syncedId = memberId
     // A static member gets its predecessor's share without a rebalance, even if its topics or their partitions differ.
-    if (isRestart && !(await this.#isCurrent(share, ownCounts))) {
+    if (isRestart && !(await this.#isCurrent(share, own))) {
       this.#userData = cluster.host.random.bytes(8)
       return { errorCode: kafkaErrors.REBALANCE_IN_PROGRESS }
     }
@@ -123,7 +125,11 @@ export class ClassicMember implements GroupMember {
     const generation = new Generation(this.#deps, member, this.#usable(share), protocolName)
     this.#beat(generation).catch(error => generation.fail(error))
     // A follower also watches its topics, because a static leader may have restarted while they changed.
-    this.#watch(generation, lead ?? { topics, counts: ownCounts }).catch(error => generation.fail(error))
+    this.#watch(generation, lead ?? own).catch(error => generation.fail(error))
+    subscription.changeFrom(own.topics, reporter, generation.over).then(
+      () => generation.end(),
+      error => generation.fail(error),
+    )
     return generation
   }
 
@@ -151,7 +157,7 @@ export class ClassicMember implements GroupMember {
 
   async #lead({ members: list, protocolName, skipAssignment }: Joined) {
     const members: Member[] = list.map(one => ({ ...one, topics: subscriptionTopics(one.metadata) ?? [] }))
-    const topics = [...new Set([...this.#deps.topics, ...members.flatMap(member => member.topics)])]
+    const topics = [...new Set([...this.#deps.subscription.topics, ...members.flatMap(member => member.topics)])]
     const counts = await this.#count(topics)
     const shares = assign(protocolName, members, counts)
     const assignments = (skipAssignment ? [] : members).map(({ memberId }) => {
@@ -166,8 +172,8 @@ export class ClassicMember implements GroupMember {
   }
 
   /** Whether the share has only the member's topics, and each of their partitions has a member. False if in doubt. */
-  async #isCurrent(share: readonly AssignedTopic[], counts: Counts): Promise<boolean> {
-    const { coordinator, topics } = this.#deps
+  async #isCurrent(share: readonly AssignedTopic[], { topics, counts }: Watched): Promise<boolean> {
+    const { coordinator } = this.#deps
     const described = await coordinator
       .request(requests.describeGroups, { groups: [coordinator.key] })
       .catch(() => null)
@@ -197,7 +203,7 @@ export class ClassicMember implements GroupMember {
     const counts = new Map<string, number>()
     for (const [name, topic] of await this.#deps.cluster.describe(topics)) {
       if (!(topic instanceof Error)) counts.set(name, topic.leaders.length)
-      else if (isPassing(topic) || !this.#deps.topics.includes(name)) this.#deps.reporter.reportSparingly(topic)
+      else if (isPassing(topic) || !this.#deps.subscription.has(name)) this.#deps.reporter.reportSparingly(topic)
       else throw topic
     }
     return counts
@@ -205,9 +211,9 @@ export class ClassicMember implements GroupMember {
 
   /** A leader that runs kafkajs assigns its own topics to all members. */
   #usable(share: readonly AssignedTopic[]): TopicPartition[] {
-    const { topics, reporter, coordinator } = this.#deps
+    const { subscription, reporter, coordinator } = this.#deps
     return share.flatMap(({ topic, partitions }) => {
-      if (topics.includes(topic)) return [...new Set(partitions)].map(partition => ({ topic, partition }))
+      if (subscription.has(topic)) return [...new Set(partitions)].map(partition => ({ topic, partition }))
       const problem = `The leader of the group ${coordinator.key} assigned ${topic} to this member, which does not consume it.`
       reporter.reportSparingly(new KafkaError('USAGE', `${problem} Give all members the same topics.`, { topic }))
       return []

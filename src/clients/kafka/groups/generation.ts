@@ -7,12 +7,13 @@ import type { Coordinator } from '../connections/coordinator.ts'
 import { isPassing, messageOf, type Reporter } from '../core/failures.ts'
 import { type Commit, type Committer, commitOffsets } from './offsets.ts'
 import { Session, type SessionTerms } from './session.ts'
+import type { Subscription } from './subscription.ts'
 
 export interface MemberDeps {
   readonly cluster: Cluster
   readonly coordinator: Coordinator
   readonly reporter: Reporter
-  readonly topics: readonly string[]
+  readonly subscription: Subscription
   readonly instanceId: string | null
   readonly assignor: 'range' | 'roundrobin' | 'uniform' | null
   readonly sessionTimeoutMs: number

@@ -54,11 +54,12 @@ export class HeartbeatMember implements GroupMember {
   }
 
   async join(signal: AbortSignal): Promise<Generation> {
-    const { reporter, onFatal } = this.#deps
+    const { reporter, subscription, onFatal } = this.#deps
     if (!this.#isBeating) {
+      await retrying(reporter, signal, () => subscription.refresh())
       // A denial of a topic shows here, before the member takes partitions from others.
       await retrying(reporter, signal, () => this.#named([]))
-      this.#beat().catch(error => this.#left.signal.aborted || onFatal(error))
+      Promise.all([this.#beat(), this.#watchTopics()]).catch(error => this.#left.signal.aborted || onFatal(error))
     }
     for (;;) {
       const { partitions, confirm } = await this.#assignmentAfter(null, signal)
@@ -139,14 +140,25 @@ export class HeartbeatMember implements GroupMember {
     }
   }
 
+  async #watchTopics(): Promise<void> {
+    const { subscription, reporter } = this.#deps
+    for (;;) {
+      await subscription.changeFrom(subscription.topics, reporter, this.#left.signal)
+      this.#isDue = true
+      this.#notify()
+    }
+  }
+
   /** Each heartbeat has all fields, so a lost request or response needs no special case. */
   async #beatOnce(): Promise<void> {
-    const { coordinator, cluster, topics, instanceId, assignor, rebalanceTimeoutMs } = this.#deps
+    const { coordinator, cluster, subscription, instanceId, assignor, rebalanceTimeoutMs } = this.#deps
+    const { topics } = subscription
     const [membership, sentMs] = [this.#memberships, cluster.host.clock.monotonicMs()]
     this.#isDue = false
     const response = await coordinator.request(requests.consumerGroupHeartbeat, {
       ...{ groupId: coordinator.key, memberId: this.#self.memberId, memberEpoch: this.#self.generationId, instanceId },
       ...{ rebalanceTimeoutMs, subscribedTopicNames: topics, serverAssignor: assignor, topicPartitions: this.#owned },
+      rackId: cluster.settings.rack,
     })
     if (membership !== this.#memberships || this.#left.signal.aborted) return
     if (response.errorCode !== 0) {
@@ -175,9 +187,9 @@ export class HeartbeatMember implements GroupMember {
 
   /** Throws a passing error while metadata lacks one of the share's topics. */
   async #named(share: Share): Promise<TopicPartition[]> {
-    const { cluster, topics, reporter, coordinator } = this.#deps
+    const { cluster, subscription, reporter, coordinator } = this.#deps
     const names = new Map<string | null, string>()
-    for (const [name, topic] of await cluster.describe(topics)) {
+    for (const [name, topic] of await cluster.describe(subscription.topics)) {
       if (!(topic instanceof Error)) names.set(topic.topicId, name)
       else if (isPassing(topic)) reporter.reportSparingly(topic)
       else throw topic

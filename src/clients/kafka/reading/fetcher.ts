@@ -204,8 +204,8 @@ export class Fetcher {
     const { pool } = this.#cluster
     for (const { broker, lookups, checks } of plans) {
       // A read to the end also owes the confirmed records that are behind an open transaction.
-      const level = lookups[0]?.cursor.isEndless ? this.#isolationLevel : 0
-      if (lookups.length > 0) void this.#run(lookups, async () => listOffsets(pool.to(broker), lookups, level))
+      for (const [level, some] of Map.groupBy(lookups, ({ cursor }) => (cursor.isEndless ? this.#isolationLevel : 0)))
+        void this.#run(some, async () => listOffsets(pool.to(broker), some, level))
       if (checks.length > 0) void this.#run(checks, async () => checkEpochs(pool.to(broker), checks))
     }
     for (const session of this.#sessions.values()) {
@@ -334,7 +334,8 @@ export class Fetcher {
     const maxWaitMs = Math.round(Math.min(Math.max((beganMs - session.leftOutMs) / 2, waitMs.min), waitMs.max))
     const maxBytes = this.#budget.responseBytes(this.#sessions.size)
     const { asked, fields } = session.nextRequest()
-    const body = { maxWaitMs, minBytes: 1, maxBytes, isolationLevel: this.#isolationLevel, ...fields }
+    const rackId = this.#cluster.settings.rack ?? ''
+    const body = { maxWaitMs, minBytes: 1, maxBytes, isolationLevel: this.#isolationLevel, rackId, ...fields }
     const connection = this.#pool.to(session.broker)
     session.isBusy = true
     const response = await connection

@@ -5,7 +5,7 @@ import { ropeOf } from '../../../base/rope.ts'
 import { apis } from '../../../wire/api-keys.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
-import { append, member, range, read } from '../testing/consumers.ts'
+import { append, collect, member, range, read } from '../testing/consumers.ts'
 import { type Rig, rigged } from '../testing/rig.ts'
 
 const one = { topics: { t: 1 } }
@@ -55,6 +55,18 @@ describe('a leader that names a replica to read from', () => {
     rigged(two, async rig => {
       await refer(rig, () => true, recordAt)
       assert.deepEqual([await read(rig), nodesOf(rig)], [range(0, 10), [1, ...Array(10).fill(2)]])
+    }),
+  )
+
+  it(
+    "is told the client's rack",
+    rigged(two, async rig => {
+      await append(rig, [1])
+      await collect(rig.connect({ rack: 'west' }).topic('t').read())
+      assert.deepEqual(
+        rig.network.sent(apis.fetch).map(({ body }) => body.rackId),
+        ['west'],
+      )
     }),
   )
 

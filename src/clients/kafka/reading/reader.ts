@@ -2,12 +2,13 @@
 import { TidelogError } from '../../../base/errors.ts'
 import { onAbort } from '../../../base/on-abort.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
-import { checkOptions, oneOf, wholeNumber } from '../../shared/arguments.ts'
+import { checkOptions, oneOf, usageError, wholeNumber } from '../../shared/arguments.ts'
 import { KafkaError } from '../api/errors.ts'
-import type { Position, ReadOptions, TopicPartition } from '../api/types.ts'
+import type { Position, Reading, ReadOptions, TopicPartition } from '../api/types.ts'
 import type { Cluster } from '../connections/cluster.ts'
-import { checkedPosition, checkSignal } from '../core/arguments.ts'
+import { checkedPosition, checkSignal, isDate } from '../core/arguments.ts'
 import { closedError, isPassing, placeText, type Reporter, timedOut } from '../core/failures.ts'
+import { Milestone } from '../core/milestone.ts'
 import type { AnyRecord, TopicFormat } from '../core/topic-format.ts'
 import { Alarm, sliceMs } from '../core/waits.ts'
 import { Cursor } from './cursor.ts'
@@ -32,35 +33,51 @@ const missingMsMax = 3000
 /** How often a read that waits inside a transaction checks whether that one is the cause. */
 const ownCheckMs = 20
 
-/** Checks the options at once. The reading begins with the iteration. */
-export function readTopic(
-  deps: ReaderDeps,
-  format: TopicFormat,
-  options: ReadOptions,
-): AsyncGenerator<AnyRecord, void> {
+/** Checks the options at once. The reading begins with the iteration, or with the first use of one of its promises. */
+export function readTopic(deps: ReaderDeps, format: TopicFormat, options: ReadOptions): Reading<unknown, unknown> {
+  const reader = new Reader(deps, format.name, planOf(options))
+  const records = iterate(deps, format, reader)
+  const end = records.return.bind(records)
+  return Object.defineProperties(records as Reading<unknown, unknown>, {
+    ready: { get: () => reader.ready() },
+    caughtUp: { get: () => reader.caughtUp() },
+    // A generator that has not begun skips its `finally`.
+    return: { value: () => end().finally(() => reader.close()), writable: true, configurable: true },
+  })
+}
+
+function planOf(options: ReadOptions): Plan {
   checkOptions(options, ['partition', 'from', 'until', 'isolation', 'signal'], 'read()')
   const { partition, from = 'earliest', until = 'end', isolation = 'committed', signal } = options
-  return iterate(deps, format, {
+  const isForEach = Object.prototype.toString.call(from) === '[object Object]'
+  const starts = Object.entries(isForEach ? from : {}).map(([key, start]) => {
+    if (!/^\d{1,9}$/.test(key)) throw usageError(`The keys of from must be partitions, as in { 0: 1500 }, not ${key}.`)
+    return [Number(key), checkedPosition(`from[${key}]`, start)] as const
+  })
+  return {
     partitions:
       partition === undefined ? null : [partition].flat().map(one => wholeNumber('partition', one, 0, 2 ** 31 - 1)),
-    from: checkedPosition('from', from),
+    from: isForEach ? 'earliest' : checkedPosition('from', from as Position),
+    starts: new Map(starts),
     until: oneOf('until', until, ['end', 'never']),
     isolation: oneOf('isolation', isolation, ['committed', 'uncommitted']),
     signal: checkSignal(signal),
-  })
+  }
 }
 
 interface Plan {
   readonly partitions: readonly number[] | null
   readonly from: Position
+  /** These replace `from`. */
+  readonly starts: ReadonlyMap<number, Position>
   readonly until: 'end' | 'never'
   readonly isolation: 'committed' | 'uncommitted'
   readonly signal: AbortSignal | undefined
 }
 
-async function* iterate(deps: ReaderDeps, format: TopicFormat, plan: Plan): AsyncGenerator<AnyRecord, void> {
+async function* iterate(deps: ReaderDeps, format: TopicFormat, reader: Reader): AsyncGenerator<AnyRecord, void> {
   const { host } = deps.cluster
-  const reader = new Reader(deps, format.name, plan)
+  reader.begin()
   let sliceEndMs = 0
   try {
     for (let batch = await reader.next(); batch !== null; batch = await reader.next()) {
@@ -74,6 +91,9 @@ async function* iterate(deps: ReaderDeps, format: TopicFormat, plan: Plan): Asyn
         yield format.decode(record, partition)
       }
     }
+  } catch (error) {
+    reader.close(error)
+    throw error
   } finally {
     reader.close()
   }
@@ -85,9 +105,18 @@ class Reader {
   readonly #plan: Plan
   readonly #fetcher: Fetcher
   readonly #alarm: Alarm
-  readonly #unsubscribes: (() => void)[]
+  readonly #ready = new Milestone()
+  readonly #caughtUp = new Milestone()
+  #state: 'new' | 'begun' | 'closed' = 'new'
+  #unsubscribes: (() => void)[] = []
+  /** Set once the program waits for `ready`. It ends the deadline, and lets the process exit. */
+  #endWaiting: (() => void) | null = null
+  /** The first cursors that still await their offsets. */
+  readonly #unplaced = new Set<Cursor>()
+  /** Once the program waits for `caughtUp`: the cursors that are behind, each with one that only looks up its end. */
+  #behind: Map<Cursor, Cursor> | null = null
   /** The transaction in whose callback a read to the end of committed records has begun. */
-  readonly #own: OwnTransaction | null
+  #own: OwnTransaction | null = null
   /** The cursors that have more to deliver. Null until the partitions are known. */
   #open: Set<Cursor> | null = null
   #count = 0
@@ -98,16 +127,16 @@ class Reader {
   #wake: (() => void) | null = null
 
   constructor(deps: ReaderDeps, topic: string, plan: Plan) {
-    const { cluster, reporter, closed } = deps
+    const { cluster, reporter } = deps
     this.#deps = deps
     this.#topic = topic
     this.#plan = plan
-    this.#own = plan.until === 'end' && plan.isolation === 'committed' ? (deps.callersTransaction?.() ?? null) : null
     this.#alarm = new Alarm(cluster.host.clock, () => this.#wake?.())
     this.#fetcher = new Fetcher(cluster, reporter, plan.isolation, {
       onMetadata: (_, { leaders }) => this.#onPartitions(leaders.length),
       onChange: cursor => {
-        this.#changed.add(cursor)
+        if (cursor.start === null && this.#unplaced.delete(cursor)) this.#checkReady()
+        if (this.#open?.has(cursor)) this.#changed.add(cursor)
         this.#wake?.()
       },
       onError: (error, lastedMs) => {
@@ -115,11 +144,43 @@ class Reader {
         if (!isPassing(error) || (error.code === 'NOT_FOUND' && lastedMs >= missingMsMax)) this.#fail(error)
       },
     })
+  }
+
+  begin(): void {
+    if (this.#state !== 'new') return
+    this.#state = 'begun'
+    const { closed, callersTransaction } = this.#deps
+    const { until, isolation, signal } = this.#plan
+    if (until === 'end' && isolation === 'committed') this.#own = callersTransaction?.() ?? null
     // The loop's body may be busy, or may never ask for another record.
-    const signals = plan.signal === undefined ? [closed] : [closed, plan.signal]
+    const signals = signal === undefined ? [closed] : [closed, signal]
     this.#unsubscribes = signals.map(signal => onAbort(signal, () => this.close()))
     if (signals.some(signal => signal.aborted)) this.close()
-    else this.#fetcher.watch(topic)
+    else this.#fetcher.watch(this.#topic)
+  }
+
+  ready(): Promise<void> {
+    this.begin()
+    if (this.#ready.isPending && this.#endWaiting === null) {
+      const { host, settings } = this.#deps.cluster
+      const release = host.keepAlive()
+      const timer = host.clock.setTimer(settings.timeoutMs, () => this.#fail(this.#expiry()))
+      this.#endWaiting = () => {
+        timer.cancel()
+        release()
+      }
+      this.#ready.promise.then(this.#endWaiting, this.#endWaiting)
+    }
+    return this.#ready.promise
+  }
+
+  caughtUp(): Promise<void> {
+    this.begin()
+    if (this.#plan.until === 'never' && this.#caughtUp.isPending && this.#behind === null) {
+      this.#behind = new Map()
+      for (const cursor of this.#open ?? []) this.#askForEnd(cursor)
+    }
+    return this.#caughtUp.promise
   }
 
   /** Whether the program's signal has ended an endless reading. Throws if it is cut short in any other way. */
@@ -127,11 +188,7 @@ class Reader {
     const { signal, until } = this.#plan
     if (signal?.aborted) {
       if (until === 'never') return true
-      throw new TidelogError(
-        'CANCELLED',
-        `The signal aborted the read of ${this.#topic} before its end.`,
-        signal.reason,
-      )
+      throw this.#cancellation()
     }
     if (this.#deps.closed.aborted) throw closedError()
     return false
@@ -142,6 +199,7 @@ class Reader {
     const { host, settings } = this.#deps.cluster
     const deadlineMs = host.clock.monotonicMs() + settings.timeoutMs
     while (!this.isOver()) {
+      if (this.#behind !== null) this.#checkCaughtUp(this.#behind)
       for (const cursor of this.#changed) {
         this.#changed.delete(cursor)
         const records =
@@ -151,7 +209,10 @@ class Reader {
         if (cursor.isFinished) this.#open?.delete(cursor)
         else if (cursor.problem !== null) throw cursor.problem.error
       }
-      if (this.#open?.size === 0) return null
+      if (this.#open?.size === 0) {
+        this.#caughtUp.reach()
+        return null
+      }
       if (this.#failure !== null) throw this.#failure
       if (this.#own !== null) this.#stopAtOwn(this.#own)
       if (this.#changed.size > 0) continue
@@ -167,11 +228,51 @@ class Reader {
     return null
   }
 
-  close(): void {
+  /** `error` is what ends the loop. */
+  close(error?: unknown): void {
+    if (this.#state === 'closed') return
+    this.#state = 'closed'
+    if (this.#ready.isPending || this.#caughtUp.isPending)
+      this.#miss(error ?? (this.#deps.closed.aborted ? closedError() : this.#cancellation()))
     for (const unsubscribe of this.#unsubscribes) unsubscribe()
     this.#alarm.clear()
     this.#fetcher.close()
     this.#wake?.()
+  }
+
+  #miss(error: unknown): void {
+    this.#ready.miss(error)
+    this.#caughtUp.miss(error)
+  }
+
+  #cancellation(): TidelogError {
+    const { signal } = this.#plan
+    if (!signal?.aborted) return new TidelogError('CANCELLED', `The program has ended the read of ${this.#topic}.`)
+    return new TidelogError('CANCELLED', `The signal aborted the read of ${this.#topic} before its end.`, signal.reason)
+  }
+
+  #checkReady(): void {
+    if (this.#unplaced.size === 0) this.#ready.reach()
+  }
+
+  /** The end in a fetch would not do: a new leader's may lack confirmed records. */
+  #askForEnd(cursor: Cursor): void {
+    const end = new Cursor(this.#deps.reporter, cursor.topic, cursor.partition, 'latest')
+    end.stopAt = 'end'
+    this.#behind?.set(cursor, end)
+    this.#fetcher.add(end)
+  }
+
+  /** Call only between batches, when the loop has handled all that was taken. */
+  #checkCaughtUp(behind: Map<Cursor, Cursor>): void {
+    if (this.#open === null || !this.#caughtUp.isPending) return
+    for (const [cursor, { stopAt }] of behind) {
+      if (stopAt === 'end' || cursor.start !== null || cursor.taken.offset < stopAt) return
+      // Its first fetch will find it out of range.
+      if (cursor.taken.offset > stopAt && cursor.fetchedAtMs === null) return
+      behind.delete(cursor)
+    }
+    this.#caughtUp.reach()
   }
 
   /** The caller's transaction ends only after the read. So the read ends before it, unless that would omit records. */
@@ -209,16 +310,17 @@ class Reader {
 
   #fail(error: TidelogError): void {
     this.#failure ??= error
+    this.#miss(error)
     this.#fetcher.close()
     this.#wake?.()
   }
 
   #onPartitions(count: number): void {
-    const { partitions, from, until } = this.#plan
+    const { partitions, from, starts, until } = this.#plan
     const topic = this.#topic
     const isFirst = this.#open === null
     if (!isFirst && (partitions !== null || until === 'end')) return
-    const missing = partitions?.find(partition => partition >= count)
+    const missing = isFirst ? [...(partitions ?? []), ...starts.keys()].find(one => one >= count) : undefined
     if (missing !== undefined) {
       this.#fail(
         new KafkaError('NOT_FOUND', `The topic ${topic} has no partition ${missing}; it has ${count}.`, { topic }),
@@ -230,16 +332,15 @@ class Reader {
     this.#count += added.length
     for (const partition of new Set(partitions ?? added)) {
       // All records of an added partition are newer than the start of the reading.
-      const cursor = new Cursor(
-        this.#deps.reporter,
-        topic,
-        partition,
-        isFirst || typeof from === 'object' ? from : 'earliest',
-      )
+      const start = starts.get(partition) ?? (isFirst || isDate(from) ? from : 'earliest')
+      const cursor = new Cursor(this.#deps.reporter, topic, partition, start)
       if (until === 'end') cursor.stopAt = 'end'
       this.#open.add(cursor)
       this.#fetcher.add(cursor)
+      if (isFirst && cursor.start !== null) this.#unplaced.add(cursor)
+      if (isFirst && this.#behind !== null) this.#askForEnd(cursor)
     }
+    this.#checkReady()
     this.#wake?.()
   }
 }

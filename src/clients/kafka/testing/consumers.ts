@@ -22,7 +22,7 @@ export const untilAborted = ({ signal }: { readonly signal: AbortSignal }): Prom
   unlessAborted(never(), signal)
 
 export interface MemberOptions extends Partial<ConsumeOptions> {
-  readonly topics?: readonly string[]
+  readonly topics?: readonly (string | RegExp)[]
   readonly format?: TopicOptions<unknown, unknown>
   readonly clientId?: string
 }
@@ -38,7 +38,7 @@ export function member(
   const { errors, places, codes, onError } = errorLog()
   const kafka = rig.connect({ clientId, onError })
   const consumer = kafka.consume(
-    topics.map(name => kafka.topic(name, format)),
+    topics.map(name => kafka.topic(name as string, format)),
     async record => {
       started.push({ record, atMs: rig.nowMs })
       await handler(record)
