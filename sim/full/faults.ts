@@ -110,7 +110,7 @@ export async function connectLate(run: NodesRun): Promise<void> {
   await run.pass(1000)
 }
 
-export function unlessUndecided(error: unknown): void {
+function unlessUndecided(error: unknown): void {
   if (!isUndecided(error)) throw error
 }
 

@@ -3,8 +3,8 @@
  * records must be deleted eventually. After a restore, none may be deleted until an operator resumes retention.
  */
 import { clusterWide, configsWithoutPause, pausedUntilMs } from '../../src/cluster/broker-configs.ts'
+import { isUndecided } from '../../src/engine/api/faults.ts'
 import type { Feature, NodesCluster } from './cluster.ts'
-import { unlessUndecided } from './faults.ts'
 import { KafkaGateway, notIdempotent } from './kafka-gateway.ts'
 import { drawTopicConfigs } from './topics.ts'
 
@@ -60,7 +60,7 @@ export class Retention implements Feature {
       cluster.spawn(async () =>
         engines[0]?.brokerConfigs
           .change(clusterWide, metadata.brokerConfigs.version, configsWithoutPause(metadata))
-          .catch(unlessUndecided),
+          .catch(error => isUndecided(error) || Promise.reject(error)),
       )
       await cluster.pass(1000)
     }
