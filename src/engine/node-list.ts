@@ -38,17 +38,8 @@ export class NodeList {
     this.#records = new Map(records)
     this.#list = [...records]
       .sort(([a], [b]) => a - b)
-      .map(([nodeId, { isUp, diskId, incarnation, rack, role = 'both', addresses, featureLevel, state }]) => {
-        const node = {
-          nodeId,
-          isUp,
-          diskId,
-          incarnation,
-          rack: rack === '' ? null : rack,
-          role,
-          addresses,
-          featureLevel,
-        }
+      .map(([nodeId, { isUp, diskId, incarnation, rack, role = 'both', addresses, state }]) => {
+        const node = { nodeId, isUp, diskId, incarnation, rack: rack === '' ? null : rack, role, addresses }
         return state === 'active' ? node : { ...node, state }
       })
     return this.#list

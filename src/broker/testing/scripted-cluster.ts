@@ -150,7 +150,6 @@ export class ScriptedNode extends forwarding<Storage>() {
   rack: string | null = null
   addresses: ClusterNode['addresses']
   readonly diskId: DiskId
-  readonly featureLevel: number
   /** How often it asked for newer metadata. */
   catchUps = 0
   /** Its metadata cannot be brought up to date, nor changed. */
@@ -167,7 +166,6 @@ export class ScriptedNode extends forwarding<Storage>() {
     const [engine] = cluster.shared.nodes() as [ClusterNode]
     this.nodeId = nodeId
     this.diskId = engine.diskId
-    this.featureLevel = engine.featureLevel
     this.addresses = [{ name: 'PLAINTEXT', host: `node-${nodeId}.example`, port: 19090 + nodeId }]
   }
 

@@ -299,8 +299,6 @@ export interface ClusterNode {
   /** The node's latest known incarnation. The number rises with each start of its process. */
   readonly incarnation: number
   readonly rack: string | null
-  /** The highest feature level that the node's release supports. */
-  readonly featureLevel: number
   /** Omitted for a node that is both a broker and a storage node. */
   readonly role?: NodeRole
   /** Omitted unless the node is draining or lost. */
