@@ -4,6 +4,8 @@ import { dirname } from 'node:path'
 
 /** Before the umask. The group keeps its access, for `fsGroup` and for nodes that share a folder. */
 export const closedMode = 0o770
+/** The only entry of a folder store that stays open. */
+export const tablesFolder = 'tables'
 
 /** Whether an account outside the folder's group may enter it and all its parents. Windows has no such modes. */
 export async function isOpenToOthers(folder: string): Promise<boolean> {

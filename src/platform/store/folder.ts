@@ -18,7 +18,7 @@ import { invariant } from '../../base/invariant.ts'
 import { crc32cOfRope, emptyRope, type Rope, ropeOf } from '../../base/rope.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { ListStart, ObjectEntry, ObjectRange, ObjectStore, StoreErrorCode } from '../../io/object-store.ts'
-import { closedMode } from '../disk/closed-folders.ts'
+import { closedMode, tablesFolder } from '../disk/closed-folders.ts'
 import { isDesktopFile } from '../disk/desktop-files.ts'
 import { syncFolder } from '../disk/folder-sync.ts'
 import { link, open, rename, unlink } from '../disk/held-files.ts'
@@ -26,7 +26,6 @@ import { makeSyncedFolder } from '../disk/new-folder.ts'
 import { checkKey, listedMax, removedMax } from './keys.ts'
 import { type TimeLimits, withinTime } from './time-limit.ts'
 
-export const tablesFolder = 'tables'
 const unfinished = '.unfinished'
 /** Temporary files of this age are deleted when the store is opened. A broker deletes them sooner. */
 const leftoverMsMin = 24 * 3_600_000

@@ -1,8 +1,7 @@
 /** Names the folders with data that other accounts can read. A start never changes the mode of a folder that exists. */
 import { readdir, stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
-import { isOpenToOthers } from '../../platform/disk/closed-folders.ts'
-import { tablesFolder } from '../../platform/store/folder.ts'
+import { isOpenToOthers, tablesFolder } from '../../platform/disk/closed-folders.ts'
 import { isInImage } from '../settings/environment.ts'
 import type { Settings } from '../settings/types.ts'
 
