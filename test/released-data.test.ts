@@ -3,7 +3,6 @@
  * ended, and goes on from there. `test/released/write-data.ts` says what is in them.
  */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { openLog } from '../src/index.ts'
@@ -13,18 +12,13 @@ import { type Contents, contentsOf } from './released/contents.ts'
 import { assertLevel13 } from './released/level-13.ts'
 import { validatedTopic } from './released/level-16.ts'
 import { finishJobs } from './released/queues.ts'
-import { folderOf, releases, releasesWith, soonAfter } from './released/releases.ts'
+import { describedSample, folderOf, releases, releasesWith, soonAfter } from './released/releases.ts'
 import { unpack } from './support/archive.ts'
 import { Cli } from './support/cli.ts'
 import { KafkaClient } from './support/kafka-client.ts'
 import { tempDir } from './support/temp-dir.ts'
 import { TextClient } from './support/text-client.ts'
 import { Tidelog } from './support/tidelog.ts'
-
-interface Left {
-  readonly leftAtMs: number
-  readonly contents: Contents
-}
 
 async function contentsAt(port: number): Promise<Contents> {
   await using client = await KafkaClient.connect(port)
@@ -69,7 +63,7 @@ for (const release of releases)
     const folder = folderOf(release)
 
     for (const name of ['stopped', 'killed'] as const) {
-      const { leftAtMs, contents } = JSON.parse(readFileSync(join(folder, `${name}.json`), 'utf8')) as Left
+      const { leftAtMs, contents } = describedSample(release, name)
 
       it(`is complete and writable after the broker was ${name}`, async () => {
         await using dir = await tempDir()
@@ -108,12 +102,11 @@ for (const release of releases)
 
 for (const release of releasesWith('backup'))
   it(`the backup of a standalone broker that release ${release} wrote is restored completely, and keeps working`, async () => {
-    const path = join(folderOf(release), 'backup')
-    const { leftAtMs, contents } = JSON.parse(readFileSync(`${path}.json`, 'utf8')) as Left
+    const { leftAtMs, contents } = describedSample(release, 'backup')
     await using dir = await tempDir()
     const backups = join(dir.path, 'backups')
     const dataDir = join(dir.path, 'data')
-    unpack(`${path}.tar.gz`, backups)
+    unpack(join(folderOf(release), 'backup.tar.gz'), backups)
     await new Cli('').text(['restore', backups, '--data-dir', dataDir])
     await using tidelog = await Tidelog.start({ dataDir, textPort: 0, httpPort: 0, env: soonAfter(leftAtMs) })
     assert.deepEqual(await contentsAt(tidelog.port), contents)

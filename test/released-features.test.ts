@@ -1,15 +1,13 @@
 /** Queue jobs and the data of newer features, in the directories that `released-data.test.ts` opens. */
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import type { Contents } from './released/contents.ts'
 import { assertLevel13, continueLevel13, hasLevel13 } from './released/level-13.ts'
 import { continueLevel14, hasLevel14 } from './released/level-14.ts'
 import { continueLevel15, hasLevel15 } from './released/level-15.ts'
 import { assertAuditTopic, assertLevel16, hasLevel16 } from './released/level-16.ts'
 import { continueLevel17, hasLevel17 } from './released/level-17.ts'
 import { assertDelayedJobs, delayMs, finishJobs } from './released/queues.ts'
-import { folderOf, releases, soonAfter } from './released/releases.ts'
+import { describedSample, folderOf, releases, soonAfter } from './released/releases.ts'
 import { unpack } from './support/archive.ts'
 import { tempDir } from './support/temp-dir.ts'
 import { Tidelog } from './support/tidelog.ts'
@@ -19,10 +17,7 @@ for (const release of releases)
     const folder = folderOf(release)
 
     for (const name of ['stopped', 'killed'] as const) {
-      const { leftAtMs, contents } = JSON.parse(readFileSync(join(folder, `${name}.json`), 'utf8')) as {
-        leftAtMs: number
-        contents: Contents
-      }
+      const { leftAtMs, contents } = describedSample(release, name)
 
       if ('mail' in contents.groups)
         it(`keeps its queue jobs and the data of newer features after the broker was ${name}`, async () => {

@@ -117,7 +117,12 @@ describe('the previous release', { skip: isHistoryMissing(previousRelease) }, ()
   it('reads all large batches that current nodes acknowledged before they were killed', async t => {
     await using source = await tempDir()
     await using dir = await tempDir()
-    await using cluster = await Machines.start({ dir: dir.path, canBeCut: false })
+    await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false })
+    // The previous release founds the cluster, because it cannot run one that today's code has founded.
+    const release = releaseIn(source.path)
+    for (const node of cluster.nodes) node.options = { ...node.options, ...release }
+    await cluster.startAll()
+    for (const node of cluster.nodes) await node.restart({ program, under: [] })
     await createTopic(cluster, topic, partitions.length)
     const prng = new Prng(1)
     const load = new LargeBatches((...place) => cluster.leaderOf(...place), prng.fork())
@@ -133,7 +138,6 @@ describe('the previous release', { skip: isHistoryMissing(previousRelease) }, ()
       load.stop()
     }
     await running
-    const release = releaseIn(source.path)
     for (const node of cluster.nodes) node.options = { ...node.options, ...release }
     await cluster.startAll()
     await cluster.whole()

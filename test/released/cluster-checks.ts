@@ -1,6 +1,5 @@
 /** Unpacks a recorded cluster, and checks its contents and that it takes new work. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { unpack } from '../support/archive.ts'
 import type { Machines } from '../support/machines.ts'
@@ -14,7 +13,7 @@ import { continueLevel15, hasLevel15 } from './level-15.ts'
 import { addRow, assertLevel16, hasLevel16 } from './level-16.ts'
 import { assertSubnetAcl, continueLevel17, hasLevel17 } from './level-17.ts'
 import { assertJobs } from './queues.ts'
-import { folderOf, soonAfter } from './releases.ts'
+import { describedSample, folderOf, soonAfter } from './releases.ts'
 
 const waitMs = 60_000
 export const admin = { user: 'admin', password: 'low water' }
@@ -65,13 +64,9 @@ export async function goOn(cluster: Machines, contents: ClusterContents): Promis
 }
 
 export function recorded(release: string, sample: Sample) {
-  const path = join(folderOf(release), sample)
-  const { leftAtMs, contents } = JSON.parse(readFileSync(`${path}.json`, 'utf8')) as {
-    leftAtMs: number
-    contents: ClusterContents
-  }
+  const { leftAtMs, contents } = describedSample<ClusterContents>(release, sample)
   const unpacked = (dir: string) => {
-    unpack(`${path}.tar.gz`, dir)
+    unpack(join(folderOf(release), `${sample}.tar.gz`), dir)
     return clusterIn(dir, sample, soonAfter(leftAtMs))
   }
   return { contents, unpacked }
