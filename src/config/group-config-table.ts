@@ -131,7 +131,7 @@ const rows = [
     type: 'string',
     default: 'read_uncommitted',
     oneOf: ['read_committed', 'read_uncommitted'],
-    doc: 'Whether a share group receives the records of open and aborted transactions. Unless this is set, a group that `queue()`, HTTP or the text protocol began reads only committed records.',
+    doc: 'Whether a share group receives the records of open and aborted transactions. Unless this is set, workers of `queue()`, HTTP and the text protocol get only committed records, and so does a group that they began.',
   },
   inherited('share.partition.max.record.locks', {
     default: 2000,

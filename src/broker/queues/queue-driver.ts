@@ -278,7 +278,9 @@ export class QueueDriver {
       this.#settings = settings
       this.core.configure(coreConfig(config, settings))
     }
-    this.reader.isCommitted = config.readsCommitted ?? this.starter === 'tidelog'
+    this.reader.isCommitted =
+      config.readsCommitted ??
+      (this.starter === 'tidelog' || this.takes.hasOwnWorker || storage.groupConfigs.isQueue(this.groupId))
     this.reader.hasDelays = settings.allowsDelays
     // Count the memory here too, because a take may read for seconds before `settle` is called.
     this.#updateMemoryCount()

@@ -126,12 +126,14 @@ export class QueueReader {
     const { end } = this
     let bytesLeft = bytesMax
     let from = 0
+    let isHeldBack = false
     // With priorities or key round-robin, the pieces are in delivery order, and one batch may have several pieces.
     const { reorders } = this.#deps.core
     const sent = new Map<number, IndexedRecordBatch>()
     const held = new Map<BatchRange, number>()
     let heldLeft = withinBudget('gateway', heldBytesMax)
     for (const ready of this.#deps.core.readyRanges(recordsMax)) {
+      isHeldBack ||= ready.from >= end
       const to = Math.min(ready.to, end)
       for (from = reorders ? ready.from : Math.max(from, ready.from); from < to; ) {
         const range = this.#deps.core.revived.offsets.has(from)
@@ -176,7 +178,8 @@ export class QueueReader {
         from = pieceTo
       }
     }
-    return pieces
+    // Records of an open transaction are ready if they were read before the isolation level changed.
+    return isHeldBack ? piecesOr('empty') : pieces
   }
 
   isCached(offset: number): boolean {

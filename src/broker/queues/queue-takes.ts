@@ -4,6 +4,7 @@ import type { ShareGroupConfig } from '../../config/group-configs.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { Starter } from '../../coordinator/groups/share/queue-store.ts'
 import { sleep } from '../../io/clock.ts'
+import { receiptHolder } from '../../queues/handover.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
 import type { Permit } from '../../queues/rate-limit.ts'
 import type { AcquireRequest, Acquisition, MemoryState } from '../../queues/types.ts'
@@ -79,6 +80,8 @@ export class QueueTakes {
    * next one is.
    */
   readonly consumers = new Set<() => void>()
+  /** Whether a worker of tidelog's own interfaces has asked for jobs, which must not get those of aborted transactions. */
+  hasOwnWorker = false
   /** Serializes reading and locking, so that two consumers never read the same records. */
   #lastTask: Promise<unknown> | null = null
   #taskCount = 0
@@ -139,6 +142,7 @@ export class QueueTakes {
   /** Locks records for a member. Returns null if none are available now, or if a read failed (see `readError`). */
   lock(member: string, wanted: TakeLimits): Promise<LockedRecords | null> {
     this.#headStartEndMs = never
+    this.hasOwnWorker ||= member === receiptHolder
     return this.#runExclusive(() => this.#lock(member, wanted))
   }
 

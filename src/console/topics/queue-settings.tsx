@@ -55,7 +55,7 @@ const groupSettings: readonly Setting[] = [
     label: 'Isolation',
     config: 'share.isolation.level',
     option: 'isolation',
-    as: (value, isSet) => (isSet ? value : 'read_committed, unless a Kafka share consumer began the queue'),
+    as: (value, isSet) => (isSet ? value : 'read_committed, unless only Kafka share consumers use the queue'),
   },
   {
     label: 'Dead letters',

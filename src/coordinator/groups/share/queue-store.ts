@@ -50,7 +50,7 @@ export interface QueueId {
 
 /**
  * The kind of client that first fetched records for a group: none yet, a Kafka share consumer, or one of tidelog's own
- * interfaces. It decides the isolation level of a group without `share.isolation.level`. The index in this list is the
+ * interfaces. Only a group that a Kafka share consumer started can have Kafka's defaults. The index in this list is the
  * stored value.
  */
 export const starters = ['nobody', 'kafka', 'tidelog'] as const
