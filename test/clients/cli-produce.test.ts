@@ -192,9 +192,23 @@ describe('tidelog produce --input json', () => {
     )
     assert.deepEqual(await contents('copy'), await contents('from'))
     assert.ok((await stored('copy')).every(({ timestampMs }) => timestampMs > Number(records[0]?.timestampMs) + 1000))
-    const { stderr } = await cli.run(['produce', 'exact', '--input', 'json', '--keep-partitions-and-timestamps'], lines)
-    assert.match(stderr, /warning: retention/)
+    await cli.text(['produce', 'exact', '--input', 'json', '--keep-partitions-and-timestamps'], lines)
     assert.deepEqual(await stored('exact'), await stored('from'))
+  })
+
+  it('refuses to keep a timestamp for which retention would delete the record, until its advice is followed', async () => {
+    await using broker = await startBroker()
+    const cli = new Cli(broker.bootstrap)
+    const line = `${JSON.stringify({ value: 'old', partition: 0, timestampMs: Date.now() - 8 * 86_400_000 })}\n`
+    const copy = (topic: string) =>
+      cli.run(['produce', topic, '--create', '--input=json', '--keep-partitions-and-timestamps'], line)
+    const { code, stderr } = await copy('t')
+    assert.match(`${code} ${stderr}`, /^1 .*line 1 of standard input is older than.*; 0 records acknowledged/s)
+    await cli.text(/'tidelog (.*?)'/.exec(stderr)![1]!.split(' '))
+    await broker.createTopic('compacted', { configs: { 'cleanup.policy': 'compact' } })
+    assert.equal((await copy('t')).code, 0)
+    assert.equal((await recordsOf(broker, 't')).length, 1)
+    assert.match((await copy('compacted')).stderr, /INVALID_RECORD/)
   })
 
   it('stops at an invalid line, and reports its number and how many records were stored before it', async () => {

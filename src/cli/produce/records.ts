@@ -24,6 +24,12 @@ export interface InputFlags {
   readonly quiet?: boolean
 }
 
+interface Target {
+  readonly name: string
+  readonly partitions: number
+  readonly retentionMs: number
+}
+
 export type Unplaced = OutgoingRecord & { readonly line?: Line }
 export type RecordChunks = AsyncIterable<readonly Unplaced[]> | Iterable<readonly Unplaced[]>
 
@@ -33,7 +39,7 @@ const failureAt = (line: Line | undefined, what: string) =>
 export async function* recordsOfLines(
   lines: AsyncIterable<readonly Line[]>,
   flags: InputFlags,
-  partitions: number,
+  { name, partitions, retentionMs }: Target,
 ): AsyncGenerator<Unplaced[]> {
   const recordOf = flags.input === 'json' ? (line: Line) => ofJson(line, flags, partitions) : textReader(flags)
   for await (const handful of lines) {
@@ -41,6 +47,8 @@ export async function* recordsOfLines(
     try {
       for (const line of handful) {
         const record = recordOf(line)
+        if (record?.timestampMs !== undefined && Date.now() - record.timestampMs > retentionMs)
+          throw failureAt(line, expiredIn(name))
         if (record !== null) records.push({ ...record, line })
       }
     } catch (error) {
@@ -50,6 +58,9 @@ export async function* recordsOfLines(
     yield records
   }
 }
+
+const expiredIn = (topic: string) =>
+  `is older than the retention.ms of ${topic}, which would delete it at once; raise that, or turn it off with 'tidelog topic config ${topic} --add-config retention.ms=-1'`
 
 export async function* withEncodedValues(chunks: RecordChunks, encoder: ValueEncoder): AsyncGenerator<Unplaced[]> {
   for await (const records of chunks) {

@@ -9,7 +9,15 @@
  */
 import { exitCodes } from '../../base/errors.ts'
 import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
-import { CliError, failureOf, interruptedExitCode, isConnectionFailure, kafkaErrorName } from '../terminal/failure.ts'
+import { describeConfigs } from '../client/resource-configs.ts'
+import {
+  attempt,
+  CliError,
+  failureOf,
+  interruptedExitCode,
+  isConnectionFailure,
+  kafkaErrorName,
+} from '../terminal/failure.ts'
 import { interrupted } from '../terminal/interrupt.ts'
 import { linesOf } from '../terminal/lines.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
@@ -54,13 +62,11 @@ export async function produce(name: string, files: readonly string[], flags: Pro
       const which = partitions === 1 ? 'it has only partition 0' : `it has 0 to ${partitions - 1}`
       throw new CliError(exitCodes.notFound, `topic ${name} has no partition ${flags.partition}; ${which}`)
     }
+    const retentionMs = keepPartitionsAndTimestamps === true ? await retentionMsOf(cluster, name) : Infinity
+    const target = { name, partitions, retentionMs }
     const read =
-      flags.value === undefined ? recordsOfLines(linesOf(files, { signal, raw }), flags, partitions) : repeated(flags)
+      flags.value === undefined ? recordsOfLines(linesOf(files, { signal, raw }), flags, target) : repeated(flags)
     const records = encoder === null ? read : withEncodedValues(read, encoder)
-    if (keepPartitionsAndTimestamps === true)
-      note(
-        `warning: retention counts from the records' timestamps, so ${name} may delete those older than its retention.ms at once`,
-      )
     const heldUp = new ProducerStallWarning(flags)
     using sender = await BatchSender.open(cluster, topic, flags, {
       signal,
@@ -123,6 +129,18 @@ async function topicFor(cluster: ClusterConnection, name: string, mayCreate: boo
     if (!(error instanceof CliError)) throw error
     throw new CliError(error.exitCode, `${error.message}; add --create to create it`)
   }
+}
+
+/** The age at which the topic deletes a record, counted from the timestamp that its producer gave it. */
+async function retentionMsOf(cluster: ClusterConnection, name: string): Promise<number> {
+  const [described] = await attempt(`read the retention of ${name}, which may delete records with old timestamps`, () =>
+    describeConfigs(cluster, 'topic', [name]),
+  )
+  const config = (key: string) => described?.configs.find(one => one.name === key)?.value
+  const ms = Number(config('retention.ms'))
+  const isKept =
+    ms < 0 || config('cleanup.policy') === 'compact' || config('message.timestamp.type') === 'LogAppendTime'
+  return isKept ? Infinity : ms
 }
 
 interface Sending {
