@@ -149,8 +149,8 @@ export class Candidate {
       const old = view.sourceOf(schema)
       const found: string[] = []
       const check = async (roles: string, reader: SchemaSource, writer: SchemaSource) => {
-        // Scales and units are compared with the latest version only. Otherwise a subject in which one has ever changed
-        // could get no further version at a transitive level.
+        // Scales, units and ranges are compared with the latest version only. Otherwise a subject in which one has
+        // ever changed could get no further version at a transitive level.
         const role = reader === own ? 'reader' : 'writer'
         const successor = version === versions.at(-1)?.version ? role : undefined
         const all = await view.work('conflicts', { reader, writer, successor })

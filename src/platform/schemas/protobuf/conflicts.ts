@@ -1,11 +1,12 @@
 /** Compares two Protobuf files: messages by name, and their fields by number. */
+import type { Successor } from '../../../io/schemas.ts'
 import { conflictsMax } from '../limits.ts'
 import { type Field, type LinkedFile, type LinkedMessage, oneofOf } from './descriptor.ts'
 import { isPlaceholder } from './indexes.ts'
 import { featureIn, isMapEntry, printOptions } from './options.ts'
 import { isMessage, isPackable } from './wire.ts'
 
-/** The types in each list read each other's values. */
+/** The types in each list have one encoding. */
 const families = [
   ['int32', 'uint32', 'int64', 'uint64', 'bool', 'enum'],
   ['sint32', 'sint64'],
@@ -14,7 +15,19 @@ const families = [
   ['string', 'bytes'],
 ]
 
-export function protobufConflicts(reader: LinkedFile, writer: LinkedFile): string[] {
+/** The other types of its family whose values a type holds without exception. */
+const narrower: Readonly<Record<string, readonly string[]>> = {
+  int32: ['bool', 'enum'],
+  enum: ['bool', 'int32'],
+  uint32: ['bool'],
+  int64: ['bool', 'enum', 'int32', 'uint32'],
+  uint64: ['bool', 'uint32'],
+  sint64: ['sint32'],
+  bytes: ['string'],
+}
+
+/** With a `successor`, it also refuses a field that decodes, but may get another value than was written. */
+export function protobufConflicts(reader: LinkedFile, writer: LinkedFile, successor?: Successor): string[] {
   const [readerPackage, writerPackage] = [reader.file.package ?? '', writer.file.package ?? '']
   if (readerPackage !== writerPackage)
     return [`package: the reader has "${readerPackage}", and the writer "${writerPackage}"`]
@@ -42,9 +55,14 @@ export function protobufConflicts(reader: LinkedFile, writer: LinkedFile): strin
           at,
           `in field ${field.number}, the reader's ${describe(reader, read, field)} cannot read the writer's ${describe(writer, written, other)}`,
         )
-      } else if (isMessage(field)) names.add(field.typeName!)
-      else if (isPackable(field) && other.label === 'repeated' && field.label !== 'repeated') {
-        report(at, `the writer repeats field ${field.number}, and the reader expects a single number`)
+      } else {
+        if (isMessage(field)) names.add(field.typeName!)
+        if (isPackable(field) && isMadeSingular(field, other))
+          report(at, `the writer repeats field ${field.number}, and the reader expects a single number`)
+        else if (successor !== undefined) {
+          const why = whyMisread(field, other)
+          if (why !== null) report(at, why)
+        }
       }
     }
     const shared = written.message.field.filter(each => read.fields.has(each.number))
@@ -79,6 +97,16 @@ export function protobufConflicts(reader: LinkedFile, writer: LinkedFile): strin
     else report(name, 'the writer has this message, and the reader lacks it')
   }
   return found.slice(0, conflictsMax)
+}
+
+const isMadeSingular = (read: Field, written: Field) => written.label === 'repeated' && read.label !== 'repeated'
+
+function whyMisread(read: Field, written: Field): string | null {
+  if (isMadeSingular(read, written))
+    return `the writer repeats field ${read.number}, and the reader keeps only one value`
+  // The encodings of two messages have been compared already.
+  if (isMessage(read) || read.type === written.type || narrower[read.type]?.includes(written.type)) return null
+  return `in field ${read.number}, the reader's ${read.type} cannot hold every ${written.type} of the writer, so values would be misread`
 }
 
 const isRequired = ({ symbols }: LinkedFile, field: Field) =>

@@ -89,6 +89,34 @@ describe('Protobuf compatibility', () => {
     for (const [reader, writer] of pairs) assert.equal(conflicts(message(reader), message(writer)), '')
   })
 
+  it('refuses a type that cannot hold all values of the version before or after it', () => {
+    const field = (type: string) => read(message(`enum E { X = 0; } ${type} a = 1;`))
+    const between = (reader: string, writer: string) => protobuf.conflicts(field(reader), field(writer), 'reader')
+    const widenings = [
+      ['bool', 'int32', 'int64'],
+      ['bool', 'E', 'int64'],
+      ['bool', 'uint32', 'uint64'],
+      ['uint32', 'int64'],
+      ['sint32', 'sint64'],
+      ['string', 'bytes'],
+      ['string', 'repeated string'],
+      ['A', 'repeated A'],
+    ]
+    for (const types of widenings) {
+      for (const [i, wide] of types.slice(1).entries()) {
+        assert.deepEqual(between(wide, types[i]!), [])
+        assert.match(between(types[i]!, wide).join(), /^A\.a: .*(misread|only one value)/)
+        assert.deepEqual(protobuf.conflicts(field(types[i]!), field(wide)), [])
+      }
+    }
+    for (const pair of ['int32 uint32', 'int64 uint64', 'int32 uint64', 'fixed32 sfixed32', 'fixed64 sfixed64']) {
+      const [one = '', other = ''] = pair.split(' ')
+      assert.deepEqual([between(one, other).length, between(other, one).length], [1, 1])
+    }
+    assert.deepEqual([between('E', 'int32'), between('int32', 'E')], [[], []])
+    assert.match(between('map<string, int32>', 'map<string, int64>').join(), /^A\.a\.value: /)
+  })
+
   it('names the field and the broken rule in each conflict', () => {
     const cases = [
       ['sint32 a = 1;', 'int32 a = 1;', /^A\.a: in field 1, the reader's sint32 cannot read the writer's int32$/],
