@@ -50,6 +50,7 @@ export async function retryHalfway(ground: QueueContext): Promise<void> {
       {
         ...service,
         leaders: crashing,
+        handles: broker.ownGateway('User:simulated').handles,
         refuseSource: () => null,
         discards: false,
         diedUntilMs: Number.POSITIVE_INFINITY,

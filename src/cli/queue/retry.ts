@@ -40,7 +40,7 @@ export async function retryQueue(
     const rest =
       skipped === 0
         ? ''
-        : `; skipped ${counted(skipped, 'letter')} whose record is deleted without a copy, unfinished, retried already, was delivered again by a reset, or died in an earlier topic of that name or at the source of a link`
+        : `; skipped ${counted(skipped, 'letter')} whose record is deleted without a copy, unfinished, retried already, replaced by a job with its id, was delivered again by a reset, or died in an earlier topic of that name or at the source of a link`
     await show(flags.output, {
       data: { id, retried, skipped },
       names: () => [id],

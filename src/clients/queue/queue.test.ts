@@ -453,3 +453,14 @@ it('the timeout of a queue call includes the time that it waits behind other cal
   await pass(1_500)
   assert.deepEqual(codes, Array(102).fill('TIMED_OUT'))
 })
+
+it('queue.retryDead(id) is not repeated after a lost response, which would put back a second job', async t => {
+  const { queue, transport, pass } = await scripted()
+  let retries = 0
+  t.mock.method(transport, 'control', async (_group: string, name: string) => {
+    if (name === 'retry' && ++retries === 1) throw down
+    return {}
+  })
+  await Promise.all([assert.rejects(queue.retryDead('a'), { code: 'OVERLOADED' }), pass(1_000)])
+  assert.equal(retries, 1)
+})

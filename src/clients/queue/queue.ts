@@ -260,6 +260,8 @@ class OpenedQueue<T> implements Queue<T> {
   async retryDead(...given: readonly (string | Added)[]): Promise<RetriedJobs> {
     // Count the arguments, so that an argument which is undefined by mistake does not retry all dead jobs.
     if (given.length === 0) return this.#waitForEarlierCalls().then(() => this.#control('retry', {}))
+    // A repeated call would put back the id's next dead job, which is older, if the first has ended meanwhile.
+    if (typeof given[0] === 'string') return this.#changeJob(given[0], job => this.#controlOnce('retry', { job }))
     return this.#changeJob(given[0], job => this.#control('retry', { job }))
   }
 

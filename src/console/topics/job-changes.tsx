@@ -134,7 +134,7 @@ export function RetryAllDialog({ queue, onClose }: QueueDialogProps) {
     const rest =
       skipped === 0
         ? ''
-        : `; skipped ${count(skipped)} that are deleted, unfinished, were delivered again by a reset, or died in an earlier topic or another cluster`
+        : `; skipped ${count(skipped)} that are deleted, unfinished, replaced, were delivered again by a reset, or died in an earlier topic or another cluster`
     toast(`Retried ${plural(retried, 'job')}${rest}`)
     setQuery({ after: null, job: null })
   }

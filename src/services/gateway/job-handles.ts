@@ -12,6 +12,15 @@ export type ReportedReceipt = Receipt & { readonly action: number; readonly erro
 export interface JobHandles {
   /** Finds the group's newest unfinished job with the id, or else the newest that has ended within `keepResultsMs`. */
   job(groupId: string, topicId: TopicId, id: string): Promise<Found>
+  /**
+   * Finds the unfinished jobs with these ids in all partitions. `at` is the position of a job's key in `idKeys`. A
+   * partition's newest job comes first.
+   */
+  find(
+    groupId: string,
+    topicId: TopicId,
+    idKeys: readonly string[],
+  ): Promise<Done<{ readonly jobs: readonly (JobPosition & { readonly at: number })[] }>>
   /** Cancels every waiting job with the id, or with `running` all. Returns the states that its unfinished jobs had. */
   cancelAll(
     groupId: string,

@@ -238,7 +238,7 @@ export async function handleDeadJobs(
   if (found.error !== 'NONE') return found
   const letterTopic = found.topic
   const diedUntilMs = olderThanMs > 0 ? clock.nowMs() - olderThanMs : Number.POSITIVE_INFINITY
-  const deps = { ...gateway.queueDeps, refuseSource, discards, diedUntilMs }
+  const deps = { ...gateway.queueDeps, handles: gateway.handles, refuseSource, discards, diedUntilMs }
   const run = async (retry: DeadLetterRetry) => {
     const discardAll = (only: LetterFilter) => forEachPage(context, caller, groupId, only, page => retry.discard(page))
     if (topic !== undefined)

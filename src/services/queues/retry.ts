@@ -22,12 +22,15 @@ import { type Clock, sleep } from '../../io/clock.ts'
 import { keyHash } from '../../queues/key-order.ts'
 import { isOwnLetterTopic } from '../../security/own-letter-topics.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { JobHandles } from '../gateway/job-handles.ts'
+import { replacedAmong } from './replaced-jobs.ts'
 
 export interface DeadLetterRetryDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly store: QueueStore
   readonly leaders: Pick<QueueLeaderRouter, 'describe' | 'lock' | 'retry' | 'acknowledge' | 'change'>
+  readonly handles: Pick<JobHandles, 'find'>
   /** The letters are handled without requeuing their jobs. */
   readonly discards: boolean
   /** In each partition, the work stops before the first dead letter with a later timestamp than this. */
@@ -44,9 +47,7 @@ export type Letter = Pick<TakenRecord, 'partition' | 'offset' | 'key' | 'value' 
 interface Named {
   readonly topic: Topic
   readonly partition: number
-  readonly offsets: number[]
-  readonly letterEpochs: number[]
-  readonly letters: Letter[]
+  readonly jobs: { readonly offset: number; readonly letterEpoch: number; readonly letter: Letter }[]
 }
 
 const take = { recordsMax: 1_000, bytesMax: 4 << 20 }
@@ -187,6 +188,7 @@ export class DeadLetterRetry {
         (await this.#revive(
           records.filter(({ offset }) => offset < end),
           handled,
+          !this.#deps.discards,
         ))
       const notStored = await this.#acknowledge(records, handled)
       if (failed !== null || notStored !== null) return failed ?? notStored
@@ -196,8 +198,8 @@ export class DeadLetterRetry {
   }
 
   /** Requeues the records of the dead letters. Adds to `handled` the dead letters that need no further retry. */
-  async #revive(letters: readonly Letter[], handled: Set<Letter>): Promise<Refused | null> {
-    const { storage, store, leaders, refuseSource, discards } = this.#deps
+  async #revive(letters: readonly Letter[], handled: Set<Letter>, skipsReplaced = false): Promise<Refused | null> {
+    const { storage, store, handles, refuseSource, discards } = this.#deps
     if (letters.length === 0) return null
     // Catch up with the metadata first, because a dead letter whose source topic is unknown to this node is skipped
     // permanently.
@@ -224,39 +226,49 @@ export class DeadLetterRetry {
         continue
       }
       const key = `${partition} ${topic.name}`
-      const ofPartition = named.get(key) ?? { topic, partition, offsets: [], letterEpochs: [], letters: [] }
+      const ofPartition = named.get(key) ?? { topic, partition, jobs: [] }
       named.set(key, ofPartition)
-      ofPartition.offsets.push(offset)
       const epoch = address.origin?.ownerEpoch ?? -1
-      ofPartition.letterEpochs.push(Number.isSafeInteger(epoch) ? epoch : -1)
-      ofPartition.letters.push(letter)
+      ofPartition.jobs.push({ offset, letterEpoch: Number.isSafeInteger(epoch) ? epoch : -1, letter })
     }
     const failures = await Promise.all(
-      [...named.values()].map(async ({ topic, partition, offsets, letterEpochs, letters }) => {
-        // A tenant can write any letter to its own topic. That content must not become a job outside the tenant.
-        const { tenants } = storage.security.state
-        const isCrossing =
-          !isOwnLetterTopic(this.#letterTopic.name) &&
-          tenants.ofTopic(topic.name) !== tenants.ofTopic(this.#letterTopic.name)
-        const copies =
-          isCrossing || discards ? [] : letters.flatMap((letter, i) => this.#copyIn(letter, offsets[i] as number))
-        const response = await leaders.retry({
-          groupId: this.#groupId,
-          topicId: topic.id,
-          partition,
-          offsets,
-          letterEpochs,
-          letters: copies,
-          discards,
-        })
-        if (response === null || response.errorCode !== 0) return failureIn(response)
-        this.retried += response.retried
-        this.skipped += letters.length - response.retried
-        for (const letter of letters) handled.add(letter)
-        return null
+      [...named.values()].map(async one => {
+        const queue = { groupId: this.#groupId, topicId: one.topic.id, partition: one.partition }
+        const found = await replacedAmong(handles, queue, skipsReplaced ? one.jobs : [])
+        if (found.error !== 'NONE') return found
+        const { replaced } = found
+        return (
+          (await this.#send({ ...one, jobs: one.jobs.filter(job => !replaced.has(job)) }, discards, handled)) ??
+          this.#send({ ...one, jobs: [...replaced] }, true, handled)
+        )
       }),
     )
     return failures.find(failed => failed !== null) ?? null
+  }
+
+  async #send({ topic, partition, jobs }: Named, discards: boolean, handled: Set<Letter>): Promise<Refused | null> {
+    if (jobs.length === 0) return null
+    // A tenant can write any letter to its own topic. That content must not become a job outside the tenant.
+    const { tenants } = this.#deps.storage.security.state
+    const isCrossing =
+      !isOwnLetterTopic(this.#letterTopic.name) &&
+      tenants.ofTopic(topic.name) !== tenants.ofTopic(this.#letterTopic.name)
+    const copies = isCrossing || discards ? [] : jobs.flatMap(({ letter, offset }) => this.#copyIn(letter, offset))
+    const response = await this.#deps.leaders.retry({
+      groupId: this.#groupId,
+      topicId: topic.id,
+      partition,
+      offsets: jobs.map(({ offset }) => offset),
+      letterEpochs: jobs.map(({ letterEpoch }) => letterEpoch),
+      letters: copies,
+      discards,
+    })
+    if (response === null || response.errorCode !== 0) return failureIn(response)
+    const retried = discards === this.#deps.discards ? response.retried : 0
+    this.retried += retried
+    this.skipped += jobs.length - retried
+    for (const { letter } of jobs) handled.add(letter)
+    return null
   }
 
   /** A letter without a key and a value may have been written without its record's content. */

@@ -106,6 +106,7 @@ export async function scripted(options: QueueOptions<unknown> = {}, canShareSync
   }
   return {
     queue,
+    transport,
     work,
     adds,
     names,

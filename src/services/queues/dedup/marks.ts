@@ -76,12 +76,12 @@ export function contentToJson({ key, value, headers }: Pick<KafkaRecord, 'key' |
 }
 
 /** Returns the key in the `IdTable` of the record's id, or null if it has none. */
-export function idKeyIn(topicId: TopicId, record: KafkaRecord | null): string | null {
+export function idKeyIn(topicId: TopicId, record: Pick<KafkaRecord, 'headers'> | null): string | null {
   const id = idIn(record)
   return id === null ? null : idKeyOf(topicId, id)
 }
 
-export const idIn = (record: KafkaRecord | null): Buffer | null =>
+export const idIn = (record: Pick<KafkaRecord, 'headers'> | null): Buffer | null =>
   record?.headers.findLast(({ key }) => key === idHeader)?.value ?? null
 
 export const idKeyOf = (topicId: TopicId, id: Buffer): string =>
@@ -94,7 +94,7 @@ export function idKeysIn(bytes: Buffer): string[] {
   )
 }
 
-export function ruleIn(record: KafkaRecord | null): IdRule | undefined {
+export function ruleIn(record: Pick<KafkaRecord, 'headers'> | null): IdRule | undefined {
   const text = record?.headers.findLast(({ key }) => key === ruleHeader)?.value?.toString()
   return idRules.find(rule => rule === text)
 }

@@ -4,16 +4,11 @@ import type { Done } from '../../../engine/api/refusals.ts'
 import type { PartitionStore } from '../../../engine/api/storage.ts'
 import type { JobState } from '../../../queues/types.ts'
 import type { RecordPlace } from '../../gateway/add-records.ts'
+import type { JobHandles } from '../../gateway/job-handles.ts'
 
 export type OlderJob = RecordPlace & { readonly isSuperseded?: boolean }
 
-export interface UnfinishedJobs {
-  /** Searches all partitions. `at` is the position of a job's key in `idKeys`. A partition's newest job comes first. */
-  find(
-    groupId: string,
-    topicId: TopicId,
-    idKeys: readonly string[],
-  ): Promise<Done<{ readonly jobs: readonly (RecordPlace & { readonly at: number })[] }>>
+export interface UnfinishedJobs extends Pick<JobHandles, 'find'> {
   /** Durably cancels those jobs that are waiting. Resolves to the previous states of all the jobs, in any order. */
   cancel(
     groupId: string,

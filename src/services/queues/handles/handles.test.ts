@@ -515,3 +515,32 @@ it('a queue that uses no job lookups, results or history builds no index of job 
     [null, null],
   )
 })
+
+describe('a retry of all dead jobs', () => {
+  async function withDead(...jobs: AddedRecord[]) {
+    const q = await open()
+    for (const one of jobs) {
+      await q.put(one)
+      await q.run({ type: 'reject' })
+      await q.clock.run(200)
+    }
+    return Object.assign(q, { retryAll: () => q.until(q.queues().retry(groupId)) })
+  }
+
+  for (const rule of [skip, replace, supersede]) {
+    it(`gives an id with '${rule.ifUnfinished}' one job, the newest`, async () => {
+      const dead = [job('a', 'a1', rule), job('a', 'a2', rule), job('b', 'b1', rule), job('c', 'c1', rule)]
+      await using q = await withDead(...dead)
+      await q.put(job('b', 'b2', rule))
+      assert.deepEqual(await q.retryAll(), { error: 'NONE', retried: 2, skipped: 2 })
+      assert.deepEqual(valuesOf(await q.take()), ['a2', 'c1', 'b2'])
+      assert.deepEqual([(await q.counts()).dead, ok(await q.retryAll()).retried], [0, 0])
+    })
+  }
+
+  it('puts back each job that shares its id without such a rule', async () => {
+    const rule = { ifUnfinished: 'add' } as const
+    await using q = await withDead(job('a', 'a1'), job('a', 'a2', rule), job('a', 'a3', rule))
+    assert.equal(ok(await q.retryAll()).retried, 3)
+  })
+})
