@@ -110,6 +110,8 @@ export class PartitionCursor implements AheadHolder {
    */
   #generation = 0
   #position = 0 as Offset
+  /** Whether the group has no position yet, so that it misses nothing below the log start. */
+  #isNew = false
   #ahead: readonly KafkaRecord[] = []
   #aheadAt = 0
   /** The offset at which reading continues after `#ahead`. */
@@ -201,6 +203,7 @@ export class PartitionCursor implements AheadHolder {
     this.#isPlaced = true
     this.#forget()
     this.#position = found ?? start
+    this.#isNew = found === null
     this.#committed = this.#position
     this.#ours = new Set([found, this.#committing])
     this.#sent = new Set(this.#heritage?.ours.includes(found) ? this.#heritage.sent : [])
@@ -225,6 +228,7 @@ export class PartitionCursor implements AheadHolder {
       const marks = here ?? this.#marksRead
       const known = marks === null ? null : this.#knownHead(marks)
       // Only the leader can be sure that there are no more records. On any other node, read again.
+      if (marks !== null) this.#isNew = false
       if (known !== null && (here !== null || known !== 'nothing')) return known
       const from = this.#position
       const { topic, readAhead } = this.#deps
@@ -250,6 +254,7 @@ export class PartitionCursor implements AheadHolder {
         return { offset: from, next: read.next, value: null, damage: read.message }
       }
       if (read.error !== 'NONE') return read
+      this.#isNew = false
       // In a `read_committed` read, the reported end stops at an open transaction. Do not move back to it: another
       // client may have committed a later offset.
       const highWatermark = Math.max(read.highWatermark, from) as Offset
@@ -268,12 +273,11 @@ export class PartitionCursor implements AheadHolder {
   }
 
   /** Returns the next entry if it is known without a read, otherwise null. */
-  #knownHead({ logStartOffset, highWatermark }: OffsetBounds): Entry | 'nothing' | null {
-    while (this.#returned[0] !== undefined && this.#returned[0].offset < logStartOffset) this.#returned.shift()
+  #knownHead({ logStartOffset, highWatermark }: OffsetBounds): Head | null {
+    const deleted = this.#passDeleted(logStartOffset)
+    if (deleted !== null) return deleted
     if (this.#returned[0] !== undefined) return this.#returned[0]
-    // Below the log start, the records were deleted unread. Above the high watermark, they were lost in a disaster, and
-    // new records will get those offsets.
-    if (this.#position < logStartOffset) this.#move(logStartOffset)
+    // Above the high watermark, the records were lost in a disaster, and new records will get those offsets.
     if (this.#position > highWatermark) this.#move(highWatermark)
     for (;;) {
       const record = this.#ahead[this.#aheadAt]
@@ -284,6 +288,17 @@ export class PartitionCursor implements AheadHolder {
       this.#commitSoon()
     }
     return this.#position === highWatermark ? 'nothing' : null
+  }
+
+  /** Moves past the records that were deleted unread, and returns the error that tells one client of them. */
+  #passDeleted(logStartOffset: Offset): Refused | null {
+    const from = this.#returned[0]?.offset ?? this.#position
+    if (from >= logStartOffset) return null
+    while (this.#returned[0] !== undefined && this.#returned[0].offset < logStartOffset) this.#returned.shift()
+    if (this.#position < logStartOffset) this.#move(logStartOffset)
+    else this.#commitSoon()
+    const message = `records deleted unread, offsets ${from} to ${logStartOffset - 1} of partition ${this.#partition}`
+    return this.#isNew ? null : { error: 'OFFSET_OUT_OF_RANGE', message }
   }
 
   #entryOf({ offset, value }: KafkaRecord): Entry {

@@ -479,7 +479,7 @@ describe('the cursor (read position) of the GET command', () => {
     assert.deepEqual(new Set([await one.say('PUT t x'), await one.say('GET t')]), new Set(['OK', 'OK x']))
   })
 
-  it('skips deleted records, including those that it had read ahead', async () => {
+  it('reports once that unread records were deleted, including those that it had read ahead', async () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     for (const value of 'abcdef') await one.say(`PUT t ${value}`)
@@ -488,9 +488,15 @@ describe('the cursor (read position) of the GET command', () => {
     b.settled?.(false)
     const topic = one.node.engine.topicByName('t')
     await topic?.partitions[0]?.deleteRecords(offset(4))
+    assert.equal(await one.say('GET t'), 'ERR records deleted unread, offsets 1 to 3 of partition 0')
     assert.equal(await one.say('GET t'), 'OK e')
-    assert.equal(await one.say('FETCH t 1 0'), 'ERR position deleted, the oldest is 1 4')
-    await untilCommitted(one, 't', [5])
+    await topic?.partitions[0]?.deleteRecords(offset(5))
+    assert.equal(await one.say('GET t other'), 'OK f')
+    await topic?.partitions[0]?.deleteRecords(offset(6))
+    assert.equal(await one.say('GET t other'), 'EMPTY')
+    assert.equal(await one.say('GET t'), 'ERR records deleted unread, offsets 5 to 5 of partition 0')
+    assert.equal(await one.say('FETCH t 1 0'), 'ERR position deleted, the oldest is 1 6')
+    await untilCommitted(one, 't', [6])
     await using late = await rig(new MemoryDisk())
     await late.say('REGISTER t')
     for (const value of 'abc') await late.say(`PUT t ${value}`)
