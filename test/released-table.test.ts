@@ -69,11 +69,13 @@ it('a table of release 0.8.0 goes on in its columns, under the names of their fi
     assert.deepEqual(await rowsOf(table), expected)
   }
 
-  const filled = { ...former, at: 3_600_000_000n, mean: 1 / 3 }
+  const filled = { ...former, mean: 1 / 3 }
   await write(filled)
   await new Cli(broker.address).text(['topic', 'config', 't', '--add-config', 'tidelog.table.time.zone=+01:00'])
   await registryAt(`http://127.0.0.1:${broker.httpPort}`).add('t-value', schemaOf('old', 'new'))
   const newest = { ...filled, at: 0n, new_status: 'paid', new_id: 'exact', new_id_2: 'dotted' }
+  await write(newest)
+  await new Cli(broker.address).text(['topic', 'config', 't', '--delete-config', 'tidelog.table.time.zone'])
   await write(newest)
 
   const { count: _, ...withoutCount } = newest

@@ -557,10 +557,10 @@ export const topicConfigTable = [
   {
     name: 'tidelog.table.time.zone',
     type: 'string',
-    default: 'UTC',
+    default: '',
     items: { form: 'UTC, a zone such as Europe/Berlin, or an offset such as +05:30', pattern: { test: isTimeZone } },
     synonyms: [],
-    doc: 'The time zone in which the table reads a date and time that has no offset. A change applies to later rows.',
+    doc: 'The time zone in which the table reads a date and time that has no offset. Without a zone, such a time is null, with an error in its row. A change applies to later rows.',
   },
   {
     name: 'tidelog.table.value.subject',
@@ -580,7 +580,7 @@ export const topicConfigTable = [
 
 /** Abbreviations are refused, because one such as CST or IST means several zones. */
 function isTimeZone(timeZone: string): boolean {
-  if (timeZone === 'UTC') return true
+  if (timeZone === 'UTC' || timeZone === '') return true
   try {
     return /^[+-]|\//.test(timeZone) && Boolean(new Intl.DateTimeFormat('en-US', { timeZone }))
   } catch {

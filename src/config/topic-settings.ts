@@ -100,6 +100,6 @@ export interface TableSettings {
   readonly historyMs: number
   /** The subject whose JSON Schema decodes the values that name no schema. */
   readonly valueSubject: string | null
-  /** The zone of times that have no offset. */
+  /** The zone of times that have no offset. Empty if none is set. */
   readonly timeZone: string
 }

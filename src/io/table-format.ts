@@ -92,7 +92,7 @@ export interface FieldMisfits {
 export interface EncoderOptions {
   /** Whether a column that has the name of another field gives it up. */
   readonly correctsNames?: boolean | undefined
-  /** The zone of times without an offset; UTC by default. */
+  /** The zone of times without an offset. Without a zone, such a time is an error in its row. */
   readonly timeZone?: string | undefined
 }
 

@@ -27,7 +27,8 @@ const explanations: Readonly<Record<Reason, string>> = {
   mixed: 'Several types, so a struct with a field for each type',
   map: 'Taken for a map, because the names seem to be data',
   notTime: 'Text, because some values are no times',
-  localTime: 'Times without an offset, which a table reads in the zone of tidelog.table.time.zone, by default UTC',
+  localTime:
+    'Text, because the times have no offset. For timestamps, set tidelog.table.time.zone and add "format": "date-time"',
   whole: 'Taken for integers. Where a fraction may come, change "integer" to "number" before you register the schema',
 }
 

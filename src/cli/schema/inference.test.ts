@@ -84,10 +84,10 @@ test("Python's NaN and PostgreSQL's averages are doubles", async () => {
   assert.deepEqual((await table.present())[0], { score: Number.NaN, mean: 1 / 3 })
 })
 
-test('times without an offset, and times that stay text, are named', async () => {
+test('times without an offset, and times among other strings, stay text and are named', async () => {
   const at = '2027-01-01T00:00:00'
   const table = await Inferred.of([at, at, 'never'].map(until => ({ local: at, exact: `${at}+00`, until })))
-  assert.equal(table.typed, 'local timestamptz, exact timestamptz, until string')
+  assert.equal(table.typed, 'local string, exact timestamptz, until string')
   assert.deepEqual([table.named('localTime'), table.named('notTime')], [['local'], ['until']])
 })
 

@@ -14,6 +14,7 @@ import {
   wordAt,
 } from '../../platform/tables/decoders/json-tokens.ts'
 import { limits, Misfit } from '../../platform/tables/decoders/shapes.ts'
+import { utc } from '../../platform/tables/decoders/times.ts'
 
 const noCounts = {
   ...{ null: 0, boolean: 0, number: 0, string: 0, array: 0, object: 0 },
@@ -137,7 +138,7 @@ function includeNumber({ counts }: Place, cursor: Cursor): void {
 
 function includeString({ counts }: Place, cursor: Cursor): void {
   const text = stringAt(cursor)
-  const row = { hasMore: false, problem: null, hasLocalTime: false }
+  const row = { hasMore: false, problem: null, hasLocalTime: false, zone: utc }
   if (timeColumn.kind !== 'scalar' || timeColumn.convert!(text, row) instanceof Misfit) return
   counts.time++
   if (text.includes(':')) counts.timeOfDay++

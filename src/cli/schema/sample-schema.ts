@@ -92,8 +92,8 @@ export function drafter(root: Place, records: number): (cuts: Cuts) => Draft {
         const others = counts.string - counts.time
         if (counts.timeOfDay <= others) return { type: kind }
         if (others > straysMax) return find(at.path, 'notTime', `${others} of ${counts.string}`) ?? { type: kind }
-        strays += others
-        if (counts.localTime > 0) find(at.path, 'localTime')
+        if (others + counts.localTime > straysMax) return find(at.path, 'localTime') ?? { type: kind }
+        strays += others + counts.localTime
         return { type: kind, format: 'date-time' }
       }
       const branches = usual.map(kind => {

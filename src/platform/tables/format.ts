@@ -34,7 +34,7 @@ import {
   structOf,
   type Value,
 } from './decoders/shapes.ts'
-import { TimeZone } from './decoders/times.ts'
+import { TimeZone, utc } from './decoders/times.ts'
 import { ParquetFile } from './parquet/file.ts'
 import { fieldWriters, type Write, writeNull } from './rows.ts'
 
@@ -99,7 +99,7 @@ interface Typed extends Decoded {
 
 class Encoder implements RowEncoder {
   readonly neededSchemas: readonly number[]
-  readonly #zone: TimeZone | undefined
+  readonly #zone: Pick<TimeZone, 'offsetMsOf'> | undefined
   #columns: Columns
   #file: ParquetFile
   readonly #own: Plan
@@ -114,7 +114,7 @@ class Encoder implements RowEncoder {
   #hasLocalTimes = false
 
   constructor(before: Columns | null, { timeZone }: EncoderOptions) {
-    this.#zone = timeZone === undefined || timeZone === 'UTC' ? undefined : new TimeZone(timeZone)
+    this.#zone = timeZone === undefined ? undefined : timeZone === 'UTC' ? utc : new TimeZone(timeZone)
     // A table that began without `_timestamp` and `_type` never gets them, because a filter on them would miss its old rows.
     const hasAll = before === null || hasOwnColumn(before, '_type')
     const root: Struct = { kind: 'struct', fields: hasAll ? ownFields : ownFields.slice(0, 1) }

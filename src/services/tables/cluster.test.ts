@@ -49,8 +49,8 @@ test('the time zone of an Iceberg table must be a known zone or an offset', asyn
   await using cluster = await EngineCluster.start(1)
   assert.equal((await cluster.node(1).broker.ownGateway('User:a').createTopic('t')).error, 'NONE')
   const setZone = (zone: string) => alterConfigs(cluster.node(1), { topic: 't' }, { 'tidelog.table.time.zone': zone })
-  for (const zone of ['Europe/Berlim', 'CST', '+25:00', '']) await assert.rejects(setZone(zone), /such as Europe/)
-  for (const zone of ['Europe/Berlin', '-03:00', 'UTC']) await setZone(zone)
+  for (const zone of ['Europe/Berlim', 'CST', '+25:00']) await assert.rejects(setZone(zone), /such as Europe/)
+  for (const zone of ['Europe/Berlin', '-03:00', 'UTC', '']) await setZone(zone)
 })
 
 test('the leader of partition 0 writes all partitions to the Iceberg table, and the next leader continues', async () => {

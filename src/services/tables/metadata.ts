@@ -71,7 +71,7 @@ export interface Progress {
   /** The number of rows that were written with an error. */
   readonly errorRows: number
   readonly lastError: string | null
-  /** The zone in which the table last read a time without an offset. It keeps the log from repeating that. */
+  /** The zone in which the table last read a time without an offset. It applies while the topic sets none. */
   readonly assumedZone?: string
   /** Set once the names of the columns were corrected. From then on, no name passes to another field. */
   readonly hasCorrectedNames?: true

@@ -99,7 +99,7 @@ export class RowCopier {
       this.#batchesMax *= 2
       const errorRows = before.errorRows + (rows?.errorRows ?? 0)
       lastError = rows?.lastError ?? lastError
-      const zone = rows?.hasLocalTimes === true && { assumedZone: begin.timeZone ?? 'UTC' }
+      const zone = rows?.hasLocalTimes === true && begin.timeZone !== undefined && { assumedZone: begin.timeZone }
       const names = rows !== null && ({ hasCorrectedNames: true } as const)
       const progress = { ...before, ...zone, ...names, positions, gaps, missedOffsets, errorRows, lastError }
       return { rows, problem, progress }

@@ -188,7 +188,8 @@ export class TableWriter {
     if (this.#lifetime.isOver) throw closed()
     const [columns, before] = [columnsOf(metadata), progressOf(metadata)]
     const plain = await this.#plainSchema()
-    const { timeZone } = this.#deps.settings()
+    // A table that has read times in a zone goes on in it, so that a column keeps one meaning.
+    const timeZone = this.#deps.settings().timeZone || before.assumedZone
     const begin = { columns, plain, timeZone, correctsNames: !before.hasCorrectedNames }
     const { rows, progress, problem } = await this.#copier.copy(turns, begin, before)
     this.#lag = this.#lagOf(sources, before)
@@ -198,7 +199,7 @@ export class TableWriter {
     const layout = added.length > 0 ? await this.#layoutOf(metadata) : null
     await this.#commit({ columns: rows?.columns ?? columns, progress, files: layout && { layout, added, removed: [] } })
     if (rows !== null) this.#misfits.add(rows, clock.monotonicMs())
-    if (progress.assumedZone !== before.assumedZone) this.#deps.onZoneAssumed?.(begin.timeZone)
+    if (timeZone && progress.assumedZone !== before.assumedZone) this.#deps.onZoneAssumed?.(timeZone)
     this.#lag = this.#lagOf(sources, progress)
     this.#mayMerge ||= added.length > 0
     return { problem }

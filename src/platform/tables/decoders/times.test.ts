@@ -16,7 +16,10 @@ async function timesOf(table: TestTable, values: readonly Buffer[], microsPerUni
   ])
 }
 
-async function expect(zone: string, cases: readonly (readonly [text: string, time: string, keepsBytes: boolean])[]) {
+async function expect(
+  zone: string | undefined,
+  cases: readonly (readonly [text: string, time: string, keepsBytes: boolean])[],
+) {
   const table = newestTable(zone)
   const framed = table.register('JSON', { properties: { at: { type: 'string', format: 'date-time' } } })
   const values = cases.map(([at]) => framed(JSON.stringify({ at })))
@@ -38,7 +41,13 @@ describe('a JSON date-time in an Iceberg table', () => {
       ['2016-12-31T23:59:60Z', '2017-01-01T00:00:00.000Z', true],
     ]))
 
-  it('is in UTC if it has no offset, and its row keeps the bytes', () =>
+  it('is not guessed if it has no offset and the table has no zone, and its row keeps the bytes', () =>
+    expect(undefined, [
+      ['2027-01-02T10:30:00', 'schema 1: field at: a time has no offset, and tidelog.table.time.zone is not set', true],
+      ['2027-01-02T10:30:00Z', '2027-01-02T10:30:00.000Z', false],
+    ]))
+
+  it('is in UTC if it has no offset and that is the zone, and its row keeps the bytes', () =>
     expect('UTC', [
       ['2027-01-02T10:30:00.250000', '2027-01-02T10:30:00.250Z', true],
       ['2027-01-02 10:30:00', '2027-01-02T10:30:00.000Z', true],

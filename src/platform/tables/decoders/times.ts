@@ -51,6 +51,9 @@ const timeForm = new RegExp(`^${datePart}(?:${timePart}(?:${offsetPart})?)?( BC)
 /** The calendar repeats after 400 years. `Date.UTC` takes the years below 100 for those after 1900. */
 const cycle = { years: 400, ms: 146_097 * dayMs }
 const noTime = new Misfit('a string is no date and time')
+const noZone = new Misfit('a time has no offset, and tidelog.table.time.zone is not set')
+
+export const utc = { offsetMsOf: () => 0 }
 
 function microsOf(value: Value, row: RowFindings): bigint | Misfit {
   const text = String(value)
@@ -62,9 +65,10 @@ function microsOf(value: Value, row: RowFindings): bigint | Misfit {
   // `Date.UTC` moves 30 February into March.
   if (year === undefined || (Number(day) > 28 && new Date(dateMs).getUTCDate() !== Number(day))) return noTime
   const localMs = dateMs - cycle.ms + ((Number(hours) * 60 + Number(minutes)) * 60 + Number(seconds)) * 1000
+  const offsetMs = offset === undefined ? row.zone?.offsetMsOf(localMs) : offsetMsIn(offset)
+  if (offsetMs === undefined) return noZone
   if (offset === undefined) row.hasLocalTime = true
   if (offset === undefined || zoneName !== undefined || seconds === '60' || /[1-9]/.test(finer)) row.hasMore = true
-  const offsetMs = offset === undefined ? (row.zone?.offsetMsOf(localMs) ?? 0) : offsetMsIn(offset)
   return clampedMicros(BigInt(localMs - offsetMs) * 1000n + BigInt(micros.padEnd(6, '0')), row)
 }
 

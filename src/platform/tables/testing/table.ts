@@ -91,7 +91,7 @@ export class TestTable {
 }
 
 /** A table that this release begins. */
-export const newestTable = (timeZone = 'UTC'): TestTable =>
+export const newestTable = (timeZone?: string): TestTable =>
   Object.assign(new TestTable(), { columns: null, options: { timeZone } })
 
 function onlyKafka(): Columns {
