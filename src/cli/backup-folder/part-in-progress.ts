@@ -4,6 +4,7 @@
  */
 import * as fs from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { closedMode } from '../../platform/disk/closed-folders.ts'
 import { copyFile, open, rm, syncFile } from '../../platform/disk/held-files.ts'
 import {
   isIntact,
@@ -42,7 +43,8 @@ export class PartInProgress {
 
   static async open(path: string, previous: PreviousPart | null): Promise<PartInProgress> {
     const part = new PartInProgress(path, previous)
-    await fs.mkdir(path, { recursive: true })
+    // The folder of all backups may have existed, and be open to other accounts.
+    await fs.mkdir(path, { recursive: true, mode: closedMode })
     const lines = await fs.readFile(part.at(progressName), 'utf8').catch(() => '')
     for (const line of lines.split('\n')) {
       const file = parsed(line) as StoredFile | null

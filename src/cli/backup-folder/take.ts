@@ -1,6 +1,7 @@
 /** The procedure of every backup, of nodes or of a store: lock the folder, copy, verify, give the name, prune. */
 import { join } from 'node:path'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
+import { closedMode } from '../../platform/disk/closed-folders.ts'
 import { makeSyncedFolder } from '../../platform/disk/new-folder.ts'
 import { lockDataDir } from '../../server/data-dir/lock.ts'
 import { CliError } from '../terminal/failure.ts'
@@ -104,7 +105,7 @@ export async function takeBackup<C extends Copied>(
 
 async function lockFolder(folder: string): Promise<AsyncDisposable> {
   // Backups contain records and credentials.
-  await makeSyncedFolder(folder, 0o770)
+  await makeSyncedFolder(folder, closedMode)
   const lock = await lockDataDir(folder).catch(error => {
     if (!(error instanceof TidelogError) || error.code !== 'DATA_DIR_IN_USE') throw error
     throw new CliError(exitCodes.runtime, `${folder} is in use, by another backup or as the data directory of a broker`)

@@ -11,8 +11,10 @@ export async function openFoldersWarning({ dataDir, journalDir, store }: Setting
   const open = []
   for (const folder of folders) if (await isWorthNaming(folder).catch(() => false)) open.push(resolve(folder))
   if (open.length === 0) return null
-  return `other accounts of this machine can read records and credentials; to close their folders, give them to the broker's user or group, and run: chmod o-rwx ${open.join(' ')}`
+  return `other accounts of this machine can read records and credentials; to close their folders, give them to the broker's user or group, and run: chmod o-rwx ${open.map(forShell).join(' ')}`
 }
+
+const forShell = (path: string) => (/^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`)
 
 async function foldersOfStore(path: string): Promise<string[]> {
   const names = await readdir(path).catch(() => [])
