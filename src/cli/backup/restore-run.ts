@@ -86,7 +86,7 @@ export async function restore(folder: string, flags: RestoreFlags): Promise<void
   const start = `tidelog start --data-dir ${target}`
   note(
     manifest.nodes > 1
-      ? `this is node ${manifest.nodeId}, one of ${manifest.nodes}: stop all nodes that still run, restore the others too, then start all within ten seconds, each with a list of them all in --peers (${start} --node-id ${manifest.nodeId} --peers …)`
+      ? `this is node ${manifest.nodeId}, one of ${manifest.nodes}: stop all nodes that still run, restore the others too, then start all within ten seconds, each with a list of them all in --peers (${start} --node-id ${manifest.nodeId} --peers …); start a broker with shards by its usual command instead`
       : `start the broker with ${start}`,
   )
 }
