@@ -61,6 +61,14 @@ async function changed(overrides: Record<string, string>, ...configs: Change[]) 
   return [errorIn(answer), there.overrides()]
 }
 
+test("AlterConfigs keeps the mark of a queue's topic, unless it lists that", async () => {
+  const { kafka, overrides } = await withTopic({ 'tidelog.queue': 'true' })
+  await replace(kafka, [{ configs: [['segment.ms', '7000']] }])
+  assert.deepEqual(overrides(), { 'segment.ms': '7000', 'tidelog.queue': 'true' })
+  await replace(kafka, [{ configs: [['tidelog.queue', 'false']] }])
+  assert.deepEqual(overrides(), { 'tidelog.queue': 'false' })
+})
+
 for (const version of versionsOf(apis.alterConfigs.request)) {
   test(`AlterConfigs ${version} replaces all overrides of a topic`, async () => {
     const { kafka, overrides } = await withTopic({ 'retention.ms': '5', 'cleanup.policy': 'compact' })

@@ -4,6 +4,7 @@
  * IncrementalAlterConfigs avoids that.
  */
 
+import { queueMark } from '../../config/queue-defaults.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { AlterConfigsRequest, AlterConfigsResponse } from '../../wire/messages/alter-configs.ts'
 import { type Change, failChanges, handleConfigChanges, type RequestedChange } from '../admin/config-changes.ts'
@@ -21,10 +22,11 @@ export const alterConfigs = handler({
   failed: ({ resources }: AlterConfigsRequest, error): AlterConfigsResponse => failChanges(resources, error),
 })
 
-const replace: Change<RequestedChange> = ({ configs }, _, rules) => {
+const replace: Change<RequestedChange> = ({ configs }, own, rules) => {
   const empty = configs.find(({ value }) => value === null)
   if (empty !== undefined) return invalid(`The config ${empty.name.slice(0, 100)} has no value.`)
-  const replaced = new Map<string, string>()
+  // The broker has set this mark, so a client does not know to list it. Without it, retention deletes unfinished jobs.
+  const replaced = new Map([...own].filter(([name]) => name === queueMark))
   for (const { name, value } of configs) {
     const refusal = rules.check(name, value as string)
     if (refusal !== null) return refusal
