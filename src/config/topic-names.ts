@@ -1,5 +1,6 @@
 /** Validates topic names by Kafka's rules, which exist because the names become file names and metric names. */
 import { auditTopicName, internalTopicNames, offsetsTopicName } from '../cluster/commands.ts'
+import { isOwnLetterTopic } from '../security/own-letter-topics.ts'
 
 export const topicNameLengthMax = 249
 
@@ -19,6 +20,9 @@ export const isForeignAuditTopic = (name: string, configs: ReadonlyMap<string, s
 export function isInternalTopic(name: string): boolean {
   return internalTopicNames.has(name)
 }
+
+/** Whether each cluster writes a topic of this name for itself, which a linked copy would prevent. */
+export const isNeverLinked = (name: string): boolean => isInternalTopic(name) || isOwnLetterTopic(name)
 
 /** Returns an error message if the topic name is invalid, otherwise null. */
 export function topicNameProblem(name: string): string | null {

@@ -110,6 +110,30 @@ describe('a link from another cluster', () => {
     assert.ok(w.topic('u'))
   })
 
+  for (const [about, own, here, jobs, retentionMs] of [
+    ['goes on waiting for its jobs', {}, {}, 'always', 604_800_000],
+    ['keeps a retention of its own', { 'retention.ms': '604800000' }, {}, 'never', 604_800_000],
+    ["does not get the target's shorter retention", {}, { 'log.retention.hours': '1' }, 'never', 604_800_000],
+  ] as const)
+    it(`promotes the topic of a queue, which ${about}`, async () => {
+      await using w = await world(here)
+      Object.assign(w.source.defaults, { 'retention.ms': '604800000' })
+      const [log] = w.source.create('t', 1, { 'tidelog.queue': 'true', ...own }) as [SourceLog]
+      await w.copy(log)
+      await w.promote()
+      const { link, queueHolds, ...settings } = w.topic().settings
+      assert.deepEqual([link?.state, queueHolds.jobs, settings.retentionMs], ['promoted', jobs, retentionMs])
+    })
+
+  it("leaves out the broker's topics for dead jobs, because a linked one could not take this cluster's", async () => {
+    await using w = await world()
+    const name = `dlq.t__dead-${'0'.repeat(24)}`
+    w.source.create(name, 1, { 'tidelog.queue': 'dead-jobs' })
+    const [log] = w.source.create('t') as [SourceLog]
+    await w.copy(log)
+    assert.ok(w.member().engine.topicByName(name) === undefined)
+  })
+
   it('refuses to copy into an existing unlinked topic, or from the target cluster itself', async () => {
     await using w = await world()
     await w.node.create(1)

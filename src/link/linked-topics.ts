@@ -1,7 +1,7 @@
 /** The topics of a link: finds them at the source, has the target create or update their copies, and finds the leaders. */
 import { noTopicId, type TopicId } from '../base/ids.ts'
 import { resourceTypes } from '../broker/admin/config-resources.ts'
-import { isInternalTopic } from '../config/topic-names.ts'
+import { isNeverLinked } from '../config/topic-names.ts'
 import type { Clock } from '../io/clock.ts'
 import { linkTopicsApi } from '../services/links/messages.ts'
 import { apis } from '../wire/api-keys.ts'
@@ -9,7 +9,7 @@ import { type KafkaErrorName, kafkaErrorName } from '../wire/kafka-errors.ts'
 import type { Body } from '../wire/messages/schema.ts'
 import { type CopiedTopic, PartitionCopy } from './partition-copy.ts'
 import { type ClusterMetadata, errorText, type RemoteCluster } from './remote-cluster.ts'
-import { type Config, copiedConfigs, deleteRetentionIn } from './source-configs.ts'
+import { type Config, copiedConfigs, deleteRetentionIn, inheritsRetentionIn } from './source-configs.ts'
 
 export interface LinkedTopicsDeps {
   readonly source: RemoteCluster
@@ -69,7 +69,7 @@ export class LinkedTopics {
   async refresh(isFull: boolean): Promise<void> {
     const { source, target, hasTopic } = this.#deps
     const isWanted = ({ name, isInternal }: ClusterMetadata['topics'][number]) =>
-      name !== null && !isInternal && !isInternalTopic(name) && hasTopic(name)
+      name !== null && !isInternal && !isNeverLinked(name) && hasTopic(name)
     const found = (await source.metadata(null)).topics.filter(isWanted) as SourceTopic[]
     const atSource = new Map(found.map(one => [one.name, one]))
     for (const topic of this.byName.values()) {
@@ -120,7 +120,8 @@ export class LinkedTopics {
       // A longer retention does not bring back what a shorter one has removed.
       const isValid = known.length > 0 && known.every(({ retentionMs }) => retentionMs === deleteRetentionMs)
       const completeAgeMs = isValid ? known.reduce((ms, { atMs }) => Math.max(ms, Math.ceil(sentMs - atMs)), 0) : -1
-      return [{ name, sourceTopicId, partitions: partitions.length, configs, deleteRetentionMs, completeAgeMs }]
+      const retention = { deleteRetentionMs, completeAgeMs, inheritsRetention: inheritsRetentionIn(result.configs) }
+      return [{ name, sourceTopicId, partitions: partitions.length, configs, ...retention }]
     })
     const response = await target.ask(null, linkTopicsApi, {
       sourceClusterId: source.clusterId ?? '',

@@ -16,7 +16,7 @@ const unlimited = '9223372036854775807'
 /** Maps the values with which Redpanda disables a feature to their equivalents in tidelog. */
 const equivalents: ReadonlyMap<string, string> = new Map([
   ['cleanup.policy=none', ''],
-  // A thousand years, because a node of release 0.5.0 cannot compact without a limit.
+  // A thousand years.
   ['delete.retention.ms=-1', '31536000000000'],
   ['segment.ms=-1', unlimited],
 ])
@@ -34,6 +34,9 @@ export function copiedConfigs(described: Described): Config[] {
       set.has(name) || alwaysCopied.has(name) || !isSameValue(value, topicDefinition(name)?.default ?? value),
   )
 }
+
+export const inheritsRetentionIn = (described: Described): boolean =>
+  described.some(({ name, configSource }) => name === 'retention.ms' && configSource !== configSources.topic)
 
 /** The configs of a source's topic, as this cluster would state them. */
 export function valuesInEffect(described: Described): Map<string, string> {

@@ -3,7 +3,7 @@
  * up to that point. Whatever it cannot read is a finding too.
  */
 import { forEachConcurrently } from '../../base/concurrently.ts'
-import { isInternalTopic } from '../../config/topic-names.ts'
+import { isNeverLinked } from '../../config/topic-names.ts'
 import { sleep } from '../../io/clock.ts'
 import type { LinkStatus } from '../../services/links/messages.ts'
 import { nameOf, type Place } from '../partition-offsets.ts'
@@ -77,7 +77,7 @@ export class Verification {
       const all = await retrying(this.#options, () => this.#refresh().then(() => describeLinks(target, null)))
       const links = new Map(all.map(link => [link.name, link]))
       const [late] = [...this.#source.topics].find(([name, { isInternal, partitions }]) => {
-        if (isInternal || isInternalTopic(name) || !hasTopic(name)) return false
+        if (isInternal || isNeverLinked(name) || !hasTopic(name)) return false
         const link = links.get(name)
         if (link === undefined) return !this.#target.topics.has(name)
         return link.state === 'linked' && link.partitions.length < partitions.length
@@ -96,7 +96,7 @@ export class Verification {
         onFinding({ kind, text: `${topic}: ${text}` })
         return []
       }
-      if (original?.isInternal || isInternalTopic(topic)) return []
+      if (original?.isInternal || isNeverLinked(topic)) return []
       if (link === undefined)
         return report('different', this.#target.topics.has(topic) ? 'the topic here is not a copy' : 'it has no copy')
       if (link.sourceClusterId !== source.clusterId)

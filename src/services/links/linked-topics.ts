@@ -14,7 +14,15 @@ import { audit, auditTopicCreation } from '../../broker/request/audit.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { handler } from '../../broker/request/handler.ts'
 import { waitMsWithin } from '../../broker/request/timeouts.ts'
-import { checkTopicConfigs, conflictIn, topicDefinition, topicSettings } from '../../config/configs.ts'
+import {
+  type BrokerConfigs,
+  checkTopicConfigs,
+  conflictIn,
+  defaultOf,
+  topicDefinition,
+  topicSettings,
+} from '../../config/configs.ts'
+import { queueHoldsIn } from '../../config/queue-defaults.ts'
 import { completionIn, isLocalConfig, withCompletion, withLink, withSourceConfigs } from '../../config/topic-link.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -65,7 +73,7 @@ async function link(
   const rules = [accessRules.createPartitions, accessRules.alterConfigs]
   if (!rules.every(rule => deps.access.check(principal, rule, asked.name)))
     return failure('TOPIC_AUTHORIZATION_FAILED', 'a link needs ACLs that allow ALTER and ALTER_CONFIGS on the topic')
-  const { configs, skipped } = acceptedConfigs(asked)
+  const { configs, skipped } = acceptedConfigs(asked, deps.configs)
   const topic = deps.storage.topicByName(asked.name)
   if (topic === undefined && !request.creates) return failure('UNKNOWN_TOPIC_OR_PARTITION', noCopy)
   const result = await (topic === undefined
@@ -80,7 +88,10 @@ async function link(
 }
 
 /** `skipped` names every config that is left out, except those that this cluster decides for itself. */
-function acceptedConfigs(asked: Asked): { readonly configs: Configs; readonly skipped: readonly string[] } {
+function acceptedConfigs(
+  asked: Asked,
+  broker: BrokerConfigs,
+): { readonly configs: Configs; readonly skipped: readonly string[] } {
   const configs = new Map<string, string>()
   const skipped: string[] = []
   for (const { name, value } of asked.configs) {
@@ -93,7 +104,15 @@ function acceptedConfigs(asked: Asked): { readonly configs: Configs; readonly sk
     if (error === null) configs.set(name, value.trim())
     else skipped.push(error)
   }
-  return { configs, skipped }
+  const isInheritedHere = asked.inheritsRetention && configs.get('retention.ms') === defaultOf(broker, 'retention.ms')
+  return { configs: isInheritedHere ? withQueueHolds(configs) : configs, skipped }
+}
+
+/** Leaves out `retention.ms` if, as the topic's own, it would keep the promoted copy from waiting for its queues. */
+function withQueueHolds(configs: Configs): Configs {
+  const without = new Map([...configs].filter(([name]) => name !== 'retention.ms'))
+  const { jobs, letters } = queueHoldsIn(without, false)
+  return jobs !== 'never' || letters ? without : configs
 }
 
 async function create(

@@ -44,7 +44,17 @@ export const linkTopicsApi = toolApi(
     /** This and `ownConfigs` apply to topics that the request creates. -1 for the default. */
     replicationFactor: int16,
     ownConfigs: configs,
-    topics: array(struct({ name: string, sourceTopicId: uuid, partitions: int32, configs, ...completion })),
+    topics: array(
+      struct({
+        name: string,
+        sourceTopicId: uuid,
+        partitions: int32,
+        configs,
+        ...completion,
+        /** Whether `retention.ms` in `configs` is a default of the source, and not the topic's own. */
+        inheritsRetention: tagged(2, 0, bool, false),
+      }),
+    ),
   },
   {
     topics: array(
