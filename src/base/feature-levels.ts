@@ -94,9 +94,16 @@ export const jaasFiles = 17
 export const restoredChains = 18
 /** The feature level for a first user that is no super user, and for demoting a super user. */
 export const namedSuperUsers = 18
+/** The feature level for storing the segment numbers of the text protocol. */
+export const segmentNumbers = 19
+/** The feature level from which a table's retention outlasts its topic. */
+export const lastingTableRetention = 19
 /** The highest level of the previous release. A cluster below it raises itself to it, so no code checks for it. */
 export const floorLevel = 18
-/** The one level that this release adds. Whatever the previous release would misread needs it. */
+/**
+ * The one level that this release adds. Whatever the previous release would misread needs it. The next release raises
+ * it, so the state machine uses a name from above instead.
+ */
 export const releaseLevel = 19
 /** The highest feature level of which this release knows every command. */
 export const newestFeatureLevel = releaseLevel

@@ -15,7 +15,7 @@
  * through `metadata-state.ts`, and never import this file.
  */
 
-import { firstFeatureLevel, releaseLevel, tooNew } from '../base/feature-levels.ts'
+import { firstFeatureLevel, lastingTableRetention, tooNew } from '../base/feature-levels.ts'
 import type { DiskId, NodeId, TopicId } from '../base/ids.ts'
 import { unreachable } from '../base/invariant.ts'
 import { numberingOf, withNumbersUpdated } from '../chain/numbering.ts'
@@ -507,7 +507,7 @@ export class Metadata implements MetadataState {
   #deleteTopic(id: TopicId): Outcome {
     const topic = this.topics.get(id)
     if (topic === undefined || topic.isDeleting) return refused('UNKNOWN', 'there is no such topic')
-    if (this.featureLevel >= releaseLevel) this.tables.keepRetention(topic)
+    if (this.featureLevel >= lastingTableRetention) this.tables.keepRetention(topic)
     this.#setTopic({ ...topic, isDeleting: true })
     this.byName.delete(topic.name)
     topic.partitions.forEach((partition, index) => {

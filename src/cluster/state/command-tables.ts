@@ -20,11 +20,11 @@ import {
   namedReplicas,
   queues,
   rejoins,
-  releaseLevel,
   repairs,
   restoredChains,
   schemaRegistry,
   security,
+  segmentNumbers,
   tables,
   tieredStorage,
   untiering,
@@ -462,7 +462,7 @@ export const commandTables = {
   /** Sets the length of new leases (`node-changes.ts`). */
   setLeaseLength: row(124, 'SetLeaseLength', { version: int64, newMs: int32 }, 0, longLeases),
   /** From now on, the topic's partitions store the segment numbers of the text protocol (`chain/numbering.ts`). */
-  numberSegments: row(115, 'NumberSegments', { topicId: uuid }, 0, releaseLevel),
+  numberSegments: row(115, 'NumberSegments', { topicId: uuid }, 0, segmentNumbers),
   /** `action` is `resize`, `beginRemoval` or `endRemoval` (`tables/records.ts`). */
   changeTable: row(126, 'ChangeTable', { topicId: uuid, name: string, action: string, bytes: int64 }, 0, tables),
   /**
