@@ -173,10 +173,10 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
   const verifier = new CoordinatorVerifier({ nodeId: storage.nodeId, clock, transactions, forwarder })
   const fetchWaits = new DelayedFetches(clock)
   const local = new StandaloneRouting({ storage, clock, groups, fetchWaits })
-  const knowsNearOffsets = (nodeId: NodeId) => activity.peers().includes(nodeId)
+  const isReachable = (nodeId: NodeId) => activity.peers().includes(nodeId)
   const cluster = forwarder.isStandalone
     ? null
-    : new ClusterRouting({ storage, clock, forwarder, producerIds, random, local, knowsNearOffsets })
+    : new ClusterRouting({ storage, clock, forwarder, producerIds, random, local, isReachable })
   const objects = storage.tiering?.relayObjects ?? null
   const serve = (frame: Rope, connection: ConnectionContext) =>
     broker.handlePeer(frame, connection).catch(error => {

@@ -452,7 +452,7 @@ function watchCopying(context: StepContext, recovery: Recovery): void {
 
 /**
  * Whether the only replica's node has replied from another disk, which has none of the records. Silence is not enough,
- * because a node that restarts comes back with all of them. Release 0.7.0 does give up after silence.
+ * because a node that restarts comes back with all of them.
  */
 function mayGiveUp({ isUncleanAllowed, replicas, replies, base }: Recovery): boolean {
   const isEmptyDisk = ({ nodeId, diskId }: Replica) => {

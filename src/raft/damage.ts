@@ -28,7 +28,7 @@ export const isDamaged = (raft: Raft): boolean => lastTerm(raft.log) <= raft.dam
 /** How a vote that this member grants counts. */
 export const ownVote = (raft: Raft) => (isDamaged(raft) ? 'conditional' : true)
 
-/** The fields of a response to a candidate. To releases up to 0.8.0, a conditional vote is a refusal. */
+/** The fields of a response to a candidate. */
 export function answerOf(raft: Raft, isWilling: boolean): { isGranted: boolean; isConditional?: true } {
   return isWilling && isDamaged(raft) ? { isGranted: false, isConditional: true } : { isGranted: isWilling }
 }

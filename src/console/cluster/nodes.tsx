@@ -41,7 +41,7 @@ export function NodeCard({ node, facts: reported, drain, isAlone, isStateless }:
         {controller && !isAlone && <Badge tone="info">Controller</Badge>}
         <NodeBadge {...node} />
         {up && facts === null && (
-          <Badge tone="warning" title="It does not respond, or it runs an earlier release.">
+          <Badge tone="warning" title="It does not respond.">
             No report
           </Badge>
         )}

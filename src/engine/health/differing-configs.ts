@@ -6,13 +6,6 @@ import type { NodeId } from '../../base/ids.ts'
 import type { SharedConfig } from '../../config/shared-configs.ts'
 import type { ClusterNote } from '../api/cluster-findings.ts'
 
-/** A node of an earlier release reports no configs, and has none of these features. */
-const ofEarlierRelease: readonly SharedConfig[] = [
-  { name: 'tidelog.groups.claim', value: '' },
-  { name: 'tidelog.token.user.prefix', value: '' },
-  { name: 'tidelog.audit.topic.enable', value: 'false' },
-]
-
 const effects: Readonly<Record<string, string>> = {
   'tidelog.audit.topic.enable': 'the audit topic lacks the events of some nodes',
   'tidelog.audit.retention.ms': 'the node that started last decides how long the audit topic keeps events',
@@ -25,7 +18,7 @@ export function differingConfigNotes(
 ): ClusterNote[] {
   const all = nodes
     .toSorted(([a], [b]) => a - b)
-    .flatMap(([nodeId, configs]) => (configs.length > 0 ? configs : ofEarlierRelease).map(one => ({ nodeId, ...one })))
+    .flatMap(([nodeId, configs]) => configs.map(one => ({ nodeId, ...one })))
     .filter(({ name }) => !hasUsers || name !== 'authorizer.class.name')
   return [...Map.groupBy(all, ({ name }) => name)].flatMap(([name, ofName]) => {
     const [first, ...others] = [...Map.groupBy(ofName, ({ value }) => value).values()].map(
@@ -34,7 +27,6 @@ export function differingConfigNotes(
     if (others.length === 0) return []
     const fact = `${name} has one value on ${[first, ...others].join(' and another on ')}`
     const effect = effects[name] ?? "a client's access depends on the node that it connects to"
-    const advice = 'start all nodes with the same value, and upgrade any that runs an earlier release'
-    return { code: 'CONFIGS_DIFFER', message: `${fact}, so ${effect}: ${advice}` }
+    return { code: 'CONFIGS_DIFFER', message: `${fact}, so ${effect}: start all nodes with the same value` }
   })
 }

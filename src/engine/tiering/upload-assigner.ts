@@ -25,10 +25,7 @@ export const orderApi = nodeApi(
 )
 
 const answerMsMax = 2_000
-/**
- * How long a node that keeps its lease but does not respond, such as one running an older release, may hold up the
- * uploads of other nodes.
- */
+/** How long a node that keeps its lease but does not respond may hold up the uploads of other nodes. */
 const unknownMsMax = 60_000
 
 export class UploadAssigner implements TieringTask {

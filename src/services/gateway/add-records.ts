@@ -66,7 +66,7 @@ export interface Basis {
 
 /** Adds records so that none is stored twice (`services/queues/dedup/`). The caller has checked the ACLs. */
 export interface Deduplicating {
-  /** Whether the records go through `add`. While a node runs an earlier release, `once` is ignored. */
+  /** Whether the records go through `add`. */
   isFor(records: readonly AddedRecord[], once: Once | undefined): boolean
   add(topic: Topic, records: readonly AddedRecord[], once: Once | undefined, groupId?: string): Promise<AddedRecords>
 }

@@ -29,8 +29,8 @@ export interface ClusterRoutingDeps {
   readonly producerIds: ProducerIdAllocator
   readonly random: Random
   readonly local: StandaloneRouting
-  /** Whether the node can serve NearOffset requests. False if it is down or runs release 0.2.0. */
-  readonly knowsNearOffsets: (nodeId: NodeId) => boolean
+  /** Whether the node is up and connected. */
+  readonly isReachable: (nodeId: NodeId) => boolean
 }
 
 /**
@@ -163,7 +163,7 @@ export class ClusterRouting implements Routing {
     const { index, leader } = partition
     if (this.leads(topic, index)) return this.#deps.local.offsetNear(topic, partition, nearMs)
     const request = { topicId: topic.id, index, timestampMs: nearMs }
-    const isAsked = this.#deps.knowsNearOffsets(leader)
+    const isAsked = this.#deps.isReachable(leader)
     const found = isAsked ? await this.#deps.forwarder.askNode(leader, nearOffsetApi, request, nearOffsetWaitMs) : null
     if (found === null || errorOf(found) !== 'NONE') return null
     return { error: 'NONE', offset: found.offset < 0 ? null : (found.offset as Offset) }

@@ -40,10 +40,7 @@ export interface LeaderFacts {
   readonly writtenMs: number
 }
 
-/**
- * The `writtenMs` that means that no record is at or after the offset. Older releases read any negative value as
- * unknown.
- */
+/** The `writtenMs` that means that no record is at or after the offset. */
 export const nothingToRead = -2
 
 export interface FactsQuery {

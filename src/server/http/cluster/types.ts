@@ -187,7 +187,7 @@ export const nodes = object({
         }),
       ),
     }),
-    '`facts` is null for a node that does not respond, or runs release 0.2.0.',
+    '`facts` is null for a node that does not respond.',
   ),
 })
 
