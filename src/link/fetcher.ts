@@ -13,8 +13,8 @@ import type { Body } from '../wire/messages/schema.ts'
 import { inFormat2, type MessageCodecs } from '../wire/old-messages.ts'
 import { fetchFrom } from './leader-fetch.ts'
 import type { Chunk, Cursor, PartitionCopy } from './partition-copy.ts'
+import { sourceOffsets } from './partition-offsets.ts'
 import { errorText, messageOf, type RemoteCluster } from './remote-cluster.ts'
-import { byTopic, sourceOffsets } from './source-offsets.ts'
 
 export interface FetcherDeps {
   readonly source: RemoteCluster
@@ -98,7 +98,7 @@ export class Fetcher {
     const { source, clock, codecs, onTrouble, onStop } = this.#deps
     const sentMs = clock.nowMs()
     const maxBytes = this.#deps.fetchBytesMax()
-    const grouped = byTopic(cursors.keys())
+    const grouped = [...Map.groupBy(cursors.keys(), ({ topic }) => topic)]
     const topics = grouped.map(([{ name, sourceId }, some]) => ({
       topic: name,
       topicId: sourceId,

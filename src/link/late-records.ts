@@ -11,8 +11,8 @@ import { readMarker } from '../wire/control-batch.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../wire/messages/list-offsets.ts'
 import { PartitionCopy } from './partition-copy.ts'
+import { sourceOffsets } from './partition-offsets.ts'
 import { type ClusterMetadata, errorText, LinkError, type RemoteCluster } from './remote-cluster.ts'
-import { sourceOffsets } from './source-offsets.ts'
 
 const partitionsAtOnce = 8
 const fetchWaitMs = 5000

@@ -1,5 +1,8 @@
 /** Looks up where partitions of either cluster of a link begin or end, by the cluster's metadata. */
 import { apis } from '../wire/api-keys.ts'
+import type { Draft } from '../wire/messages/schema.ts'
+import { askLeaders } from '../wire/routing.ts'
+import type { PartitionCopy } from './partition-copy.ts'
 import { type ClusterMetadata, errorText, messageOf, type RemoteCluster } from './remote-cluster.ts'
 
 export interface Place {
@@ -26,30 +29,51 @@ export async function offsetsOf(
   timestamp: number,
   isolationLevel: number,
 ): Promise<Map<string, number | string>> {
-  const found = new Map<string, number | string>(places.map(one => [nameOf(one), 'it has no leader']))
-  const askLeader = async ([leader, led]: [number, Place[]]) => {
-    if (leader < 0) return
-    const topics = [...Map.groupBy(led, ({ topic }) => topic)].map(([name, some]) => ({
-      name,
-      partitions: some.map(one => ({
-        partitionIndex: one.partition,
-        currentLeaderEpoch: leaderOf(known, one).leaderEpoch,
-        timestamp,
-      })),
-    }))
-    const response = await cluster
-      .ask(leader, apis.listOffsets, { replicaId: -1, isolationLevel, topics }, 7)
-      .catch(messageOf)
-    if (typeof response === 'string') for (const one of led) found.set(nameOf(one), response)
-    else {
-      for (const { name, partitions } of response.topics)
-        for (const one of partitions)
-          found.set(
-            `${name}-${one.partitionIndex}`,
-            one.errorCode === 0 && one.offset >= 0 ? one.offset : errorText(one),
-          )
-    }
-  }
-  await Promise.all([...Map.groupBy(places, one => leaderOf(known, one).leaderId)].map(askLeader))
-  return found
+  const led = places.map(place => {
+    const { leaderId, leaderEpoch } = leaderOf(known, place)
+    return { topic: place.topic, partition: place.partition, leader: leaderId, leaderEpoch }
+  })
+  const asked = led.filter(({ leader }) => leader >= 0)
+  const parts = await askLeaders(asked, { ...listOffsets(cluster, timestamp, isolationLevel), onFailure: messageOf })
+  return new Map(
+    led.map(one => {
+      const part = parts.get(one) ?? 'it has no leader'
+      return [nameOf(one), typeof part === 'string' ? part : hasOffset(part) ? part.offset : errorText(part)]
+    }),
+  )
 }
+
+/** The same for the source of a copier. It leaves out the partitions with an error, and rejects if a request fails. */
+export async function sourceOffsets(
+  source: RemoteCluster,
+  copies: readonly PartitionCopy[],
+  timestamp: number,
+): Promise<Map<PartitionCopy, number>> {
+  const led = copies.map(copy => {
+    return {
+      copy,
+      topic: copy.topic.name,
+      partition: copy.index,
+      leader: copy.sourceLeader,
+      leaderEpoch: copy.sourceEpoch,
+    }
+  })
+  const parts = await askLeaders(led, listOffsets(source, timestamp, 0))
+  return new Map(
+    led.flatMap(one => {
+      const part = parts.get(one)
+      return part !== undefined && hasOffset(part) ? [[one.copy, part.offset]] : []
+    }),
+  )
+}
+
+type Topics = Draft<typeof apis.listOffsets.request>['topics']
+
+const listOffsets = (cluster: RemoteCluster, timestamp: number, isolationLevel: number) => ({
+  fieldsOf: ({ leaderEpoch }: { readonly leaderEpoch: number }) => ({ currentLeaderEpoch: leaderEpoch, timestamp }),
+  send: (topics: Topics, { leader }: { readonly leader: number }) =>
+    cluster.ask(leader, apis.listOffsets, { replicaId: -1, isolationLevel, topics }, 7),
+})
+
+const hasOffset = (part: { readonly errorCode: number; readonly offset: number }) =>
+  part.errorCode === 0 && part.offset >= 0

@@ -12,8 +12,8 @@ import type { Copier } from './copier.ts'
 import type { GroupRound } from './group-copier.ts'
 import { slices } from './linked-topics.ts'
 import type { PartitionCopy } from './partition-copy.ts'
+import { sourceOffsets } from './partition-offsets.ts'
 import { errorText, LinkError, messageOf, OtherClusterError, type RemoteCluster } from './remote-cluster.ts'
-import { sourceOffsets } from './source-offsets.ts'
 import { describeLinks } from './target-links.ts'
 
 export interface Waiting {

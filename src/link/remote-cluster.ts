@@ -7,6 +7,7 @@ import { type Clock, sleep } from '../io/clock.ts'
 import { type Api, apis } from '../wire/api-keys.ts'
 import { kafkaErrorName } from '../wire/kafka-errors.ts'
 import type { Body, Draft } from '../wire/messages/schema.ts'
+import { askAny } from '../wire/routing.ts'
 
 export interface BrokerAddress {
   readonly host: string
@@ -109,16 +110,14 @@ export class RemoteCluster {
     const all = [
       ...new Map([...this.#options.bootstrap, ...this.#brokers.values()].map(one => [keyOf(one), one])).values(),
     ]
-    const errors: LinkError[] = []
-    for (const first = this.#choice; errors.length < all.length; this.#choice = first + errors.length) {
-      try {
-        return await this.#askAt(all[(first + errors.length) % all.length] as BrokerAddress, api, request, versionMax)
-      } catch (error) {
-        if (!(error instanceof LinkError)) throw error
-        errors.push(error)
-      }
-    }
-    throw errors.find(error => error instanceof OtherClusterError) ?? errors[0]
+    const first = this.#choice
+    const askNext = (address: BrokerAddress, index: number) =>
+      this.#askAt(address, api, request, versionMax).catch(error => {
+        this.#choice = first + index + 1
+        throw error
+      })
+    const inTurn = all.map((_, index) => all[(first + index) % all.length] as BrokerAddress)
+    return askAny(inTurn, askNext, errors => errors.find(error => error instanceof OtherClusterError) ?? errors[0])
   }
 
   close(): void {

@@ -11,11 +11,11 @@ import { noTopicId } from '../../base/ids.ts'
 import { KafkaError } from '../../clients/kafka/api/errors.ts'
 import type { ConnectionPool } from '../../clients/kafka/connections/cluster.ts'
 import type { Connection, RequestBody } from '../../clients/kafka/connections/connection.ts'
-import { byTopic } from '../../clients/kafka/connections/requests.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { coordinatorMoved, leaderMoved, kafkaErrorName as nameOfCode } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
+import { askAny, askLeaders } from '../../wire/routing.ts'
 import { CliError, everyError, isConnectionFailure, kafkaErrorName } from '../terminal/failure.ts'
 import { parseBrokers } from './brokers.ts'
 import { kafkaSecurity, tokenOf } from './client-config.ts'
@@ -199,27 +199,12 @@ export class ClusterConnection implements AsyncDisposable {
   }
 
   async #offsetsOnce(questions: readonly OffsetQuery[], isCommitted: boolean): Promise<OffsetResult[]> {
-    const byLeader = Map.groupBy(questions, ({ leader }) => leader)
-    const answers = await Promise.all(
-      [...byLeader].map(async ([leader, ofLeader]) => {
-        const topics = byTopic(
-          ofLeader,
-          ({ partition, at }) => ({ partitionIndex: partition, timestamp: at }),
-          (name, partitions) => ({ name, partitions }),
-        )
-        const body = { replicaId: -1, isolationLevel: isCommitted ? 1 : 0, topics, timeoutMs: requestMsMax }
-        return await this.call(apis.listOffsets, body, await this.leaderOf({ ...ofLeader[0]!, leader }))
-      }),
-    )
-    return answers.flatMap(({ topics }) =>
-      topics.flatMap(({ name, partitions }) =>
-        partitions.map(({ partitionIndex, offset }) => ({
-          topic: name,
-          partition: partitionIndex,
-          offset,
-        })),
-      ),
-    )
+    const common = { replicaId: -1, isolationLevel: Number(isCommitted), timeoutMs: requestMsMax }
+    const parts = await askLeaders(questions, {
+      fieldsOf: ({ at }) => ({ timestamp: at }),
+      send: async (topics, first) => this.call(apis.listOffsets, { ...common, topics }, await this.leaderOf(first)),
+    })
+    return Array.from(parts, ([{ topic, partition }, { offset }]) => ({ topic, partition, offset }))
   }
 
   /** The start and end offsets of each partition, by partition number. */
@@ -304,18 +289,13 @@ export class ClusterConnection implements AsyncDisposable {
     this.#preferred = [broker, ...this.#preferred.filter(other => addressText(other) !== addressText(broker))]
   }
 
-  async #anyConnection(): Promise<Connection> {
-    const errors: unknown[] = []
-    for (const broker of this.#preferred) {
-      try {
-        const connection = await this.#connectionTo(broker)
-        this.#prefer(broker)
-        return connection
-      } catch (error) {
-        errors.push(error)
-      }
+  #anyConnection(): Promise<Connection> {
+    const connect = async (broker: Address) => {
+      const connection = await this.#connectionTo(broker)
+      this.#prefer(broker)
+      return connection
     }
-    throw new AggregateError(errors)
+    return askAny(this.#preferred, connect, errors => new AggregateError(errors))
   }
 
   async #connectionTo({ host, port }: Address): Promise<Connection> {

@@ -4,6 +4,7 @@ import { type Address, addressText } from '../../platform/sockets/address.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
+import { askAny } from '../../wire/routing.ts'
 import { CliError, reasonOf, refusalOf } from '../terminal/failure.ts'
 import { withBroker } from './broker-connection.ts'
 import { pollUntil } from './poll-until.ts'
@@ -29,26 +30,21 @@ export interface DirectRequest<A extends Api> {
 }
 
 /** Tries the addresses in order until one responds. */
-export async function sendDirectRequest<A extends Api>(
+export function sendDirectRequest<A extends Api>(
   addresses: readonly Address[],
   { doing, api, version = api.versions[1], body, waitMs = 30_000 }: DirectRequest<A>,
 ): Promise<Body<A['response']>> {
-  let why = ''
-  let refusal: string | null = null
-  for (const address of addresses) {
-    try {
-      return await withBroker(address, broker => broker.ask(api, version, body), waitMs)
-    } catch (error) {
-      refusal ??= loginRefusal(error)
-      why = certificateRefusal(error) ?? reasonOf(error)
-    }
-  }
-  if (refusal !== null) throw new CliError(exitCodes.denied, `${doing}: ${refusal}`)
-  const where = addresses.map(addressText).join(',')
-  throw new CliError(
-    exitCodes.unreachable,
-    `${doing}: ${where} did not respond (${why}); it has stopped, or does not support ${api.name}`,
-  )
+  const ask = (address: Address) => withBroker(address, broker => broker.ask(api, version, body), waitMs)
+  return askAny(addresses, ask, errors => {
+    const refusal = errors.map(loginRefusal).find(text => text !== null)
+    if (refusal !== undefined) return new CliError(exitCodes.denied, `${doing}: ${refusal}`)
+    const where = addresses.map(addressText).join(',')
+    const why = errors.map(error => certificateRefusal(error) ?? reasonOf(error)).at(-1) ?? ''
+    return new CliError(
+      exitCodes.unreachable,
+      `${doing}: ${where} did not respond (${why}); it has stopped, or does not support ${api.name}`,
+    )
+  })
 }
 
 /** Like `sendUntilCoordinated`, but throws the first error among the parts of the last response. */

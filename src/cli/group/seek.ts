@@ -4,7 +4,6 @@
  */
 
 import { exitCodes } from '../../base/errors.ts'
-import { byTopic } from '../../clients/kafka/connections/requests.ts'
 import type { Target } from '../../services/gateway/admin/types.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
@@ -173,11 +172,14 @@ async function movesIn(
 }
 
 async function commit(cluster: ClusterConnection, id: string, moves: readonly Move[]): Promise<void> {
-  const topics = byTopic(
-    moves,
-    ({ partition, newOffset }) => ({ partitionIndex: partition, committedOffset: newOffset, committedMetadata: null }),
-    (name, partitions) => ({ name, partitions }),
-  )
+  const topics = [...Map.groupBy(moves, ({ topic }) => topic)].map(([name, some]) => ({
+    name,
+    partitions: some.map(one => ({
+      partitionIndex: one.partition,
+      committedOffset: one.newOffset,
+      committedMetadata: null,
+    })),
+  }))
   await askCoordinator(cluster, id, apis.offsetCommit, { groupId: id, memberId: '', topics })
 }
 

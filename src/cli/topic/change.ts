@@ -2,6 +2,7 @@
 
 import { exitCodes } from '../../base/errors.ts'
 import { apis } from '../../wire/api-keys.ts'
+import { askLeaders } from '../../wire/routing.ts'
 import {
   type ClusterConnection,
   refuseInternal,
@@ -97,14 +98,12 @@ export async function trimTopic(
 
 async function deleteRecords(cluster: ClusterConnection, name: string, trims: readonly Trim[]): Promise<void> {
   const { partitions: all } = await cluster.topic(name)
-  const byLeader = Map.groupBy(trims, ({ partition }) => all[partition]?.leader ?? -1)
-  await Promise.all(
-    Array.from(byLeader, async ([leader, own]) => {
-      const partitions = own.map(({ partition, newStart }) => ({ partitionIndex: partition, offset: newStart }))
-      const node = await cluster.leaderOf({ topic: name, partition: own[0]!.partition, leader })
-      await cluster.call(apis.deleteRecords, { topics: [{ name, partitions }], timeoutMs: requestMsMax }, node)
-    }),
-  )
+  const led = trims.map(trim => ({ ...trim, topic: name, leader: all[trim.partition]?.leader ?? -1 }))
+  await askLeaders(led, {
+    fieldsOf: ({ newStart }) => ({ offset: newStart }),
+    send: async (topics, first) =>
+      cluster.call(apis.deleteRecords, { topics, timeoutMs: requestMsMax }, await cluster.leaderOf(first)),
+  })
 }
 
 async function trimsOf(cluster: ClusterConnection, topic: TopicFacts, before: OffsetSpec): Promise<Trim[]> {
