@@ -3,12 +3,9 @@
  * number of requests itself. It is not idempotent, because `--in-flight` may exceed the five batches that this allows.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ropeOf } from '../../base/rope.ts'
 import type { Compression } from '../../clients/kafka/api/types.ts'
-import { brokerError, noLeader } from '../../clients/kafka/connections/broker-errors.ts'
-import type { Cluster, TopicMetadata } from '../../clients/kafka/connections/cluster.ts'
-import { requests } from '../../clients/kafka/connections/requests.ts'
-import { isPassing } from '../../clients/kafka/core/failures.ts'
+import { type Cluster, isPassing, type TopicMetadata } from '../../clients/kafka/inner/connecting.ts'
+import { sendBatch } from '../../clients/kafka/inner/producing.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
 import { clusterAt } from '../client/kafka-client.ts'
@@ -57,16 +54,7 @@ export class BenchProducer implements Disposable {
     const metadata = this.#metadata ?? (await this.#client.describe([topic])).get(topic)!
     if (metadata instanceof Error) throw metadata
     this.#metadata = metadata
-    const leader = metadata.leaders[partition]
-    if (leader == null) throw noLeader(topic, partition)
-    const { responses } = await this.#client.pool.to(leader.broker).request(requests.produce, {
-      transactionalId: null,
-      acks: this.#flags.acks === 'all' ? -1 : 1,
-      timeoutMs: this.#client.settings.requestTimeoutMs,
-      topicData: [{ name: topic, partitionData: [{ index: partition, records: ropeOf(batch) }] }],
-    })
-    const response = responses[0]?.partitionResponses[0]
-    if (response?.errorCode !== 0) throw brokerError(`produce to ${topic}`, response, { topic, partition })
+    await sendBatch(this.#client, { topic, partition, metadata }, batch, this.#flags.acks === 'all' ? -1 : 1)
   }
 
   [Symbol.dispose](): void {

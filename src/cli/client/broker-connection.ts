@@ -1,6 +1,6 @@
 /** Single requests to one broker, in a version that the caller chooses. They are never retried. */
 import { exitCodes } from '../../base/errors.ts'
-import { Connection } from '../../clients/kafka/connections/connection.ts'
+import { openConnection } from '../../clients/kafka/inner/connecting.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
@@ -45,8 +45,7 @@ export async function openBroker(
 ): Promise<BrokerConnection & { readonly close: () => void }> {
   await tokenOf(security.sasl)
   const limits = { requestTimeoutMs: silentMsMax, connectTimeoutMs: connectMsMax }
-  const connection = new Connection(clusterAt([address], { security, ...limits }), address, () => {})
-  await connection.whenReady()
+  const connection = await openConnection(clusterAt([address], { security, ...limits }), address)
   return {
     ask: (api, version, body) => connection.request({ api, min: version, max: version, isUnlisted: true }, body),
     close: () => connection.close(),

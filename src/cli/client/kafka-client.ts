@@ -1,8 +1,7 @@
 /** Sets up the Kafka client's connections with the client id, TLS settings and login of a command. */
 import type { Host } from '../../clients/kafka/api/host.ts'
 import type { ConnectOptions } from '../../clients/kafka/api/types.ts'
-import { Cluster } from '../../clients/kafka/connections/cluster.ts'
-import { checkedOptions } from '../../clients/kafka/core/settings.ts'
+import { type Cluster, openCluster } from '../../clients/kafka/inner/connecting.ts'
 import { nodeHost } from '../../clients/kafka/node/host.ts'
 import type { Clock } from '../../io/clock.ts'
 import { chainTimeouts, nodeClock } from '../../platform/clock.ts'
@@ -32,6 +31,6 @@ export function clusterAt(
 ): Cluster {
   const { tls = false, sasl } = security
   const host: Host = { ...nodeHost(tls), clock }
-  const settings = { ...checkedOptions({ clientId: 'tidelog-cli', tls, ...options }), seeds, connectTimeoutMs }
-  return new Cluster(host, settings, sasl && loginOf(host, sasl))
+  const login = sasl && loginOf(host, sasl)
+  return openCluster(host, seeds, { clientId: 'tidelog-cli', tls, ...options, connectTimeoutMs, login })
 }

@@ -1,7 +1,7 @@
 /** How commands log in: with the Kafka client's SASL, tokens that they renew themselves, and errors in their own words. */
 import { KafkaError } from '../../clients/kafka/api/errors.ts'
 import type { Host } from '../../clients/kafka/api/host.ts'
-import { type Login, SaslLogin, type Send } from '../../clients/kafka/connections/login.ts'
+import { type Login, SaslLogin, type Send } from '../../clients/kafka/inner/connecting.ts'
 import { isConnectionFailure, LoginError } from '../terminal/failure.ts'
 import { mountedLoginAdvice, type Sasl } from './client-config.ts'
 import { excerptOf } from './oauth/sources.ts'

@@ -9,20 +9,22 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { exitCodes, TidelogError } from '../../base/errors.ts'
 import { onAbort } from '../../base/on-abort.ts'
-import { type Cluster, isNewTopic, type TopicMetadata } from '../../clients/kafka/connections/cluster.ts'
-import { Coordinator } from '../../clients/kafka/connections/coordinator.ts'
-import { type Reporter, retrying } from '../../clients/kafka/core/failures.ts'
-import { unlessAborted, within } from '../../clients/kafka/core/waits.ts'
-import { ClassicMember } from '../../clients/kafka/groups/classic-member.ts'
-import type { Generation } from '../../clients/kafka/groups/generation.ts'
-import { committedOffsets } from '../../clients/kafka/groups/offsets.ts'
-import { Subscription } from '../../clients/kafka/groups/subscription.ts'
-import { Cursor, type Problem } from '../../clients/kafka/reading/cursor.ts'
+import { type Cluster, silentReporter, type TopicMetadata } from '../../clients/kafka/inner/connecting.ts'
+import {
+  committedOffsets,
+  type Generation,
+  isNewTopic,
+  type Reporter,
+  retrying,
+  toolMember,
+  unlessAborted,
+} from '../../clients/kafka/inner/joining.ts'
+import { Cursor, type Problem } from '../../clients/kafka/inner/reading.ts'
 import type { ClusterConnection, TopicFacts } from '../client/connection.ts'
 import { clusterAt } from '../client/kafka-client.ts'
 import { findGroup } from '../group/describe.ts'
 import { attempt, CliError, kafkaErrorName, OutputClosed } from '../terminal/failure.ts'
-import { isFinal, type PrintOptions, printCursors, silentReporter } from './cursors.ts'
+import { isFinal, type PrintOptions, printCursors } from './cursors.ts'
 import type { ConsumedRecord, Printer } from './format.ts'
 
 export interface GroupOptions extends PrintOptions {
@@ -84,19 +86,17 @@ class GroupReader {
     this.#client = client
     this.#topic = topic
     this.#options = options
-    this.#reporter = silentReporter(client)
-    this.#reporter.onRetry = (error, lastedMs) => isFinal(error, lastedMs, options.follow) && this.#failed.abort(error)
+    this.#reporter = silentReporter(client, (error, lastedMs) => {
+      if (isFinal(error, lastedMs, options.follow)) this.#failed.abort(error)
+    })
     const late = new TidelogError('TIMED_OUT', `It did not end within ${lastCommitMs} ms.`)
     onAbort(options.signal, () => setTimeout(() => this.#failed.abort(late), lastCommitMs).unref())
   }
 
   async run(): Promise<void> {
     const { group, signal } = this.#options
-    const coordinator = new Coordinator(this.#client, 'group', group, sessionTimeoutMs / 2)
-    const subscription = new Subscription(this.#client, [this.#topic])
-    const member = new ClassicMember({
-      ...{ cluster: this.#client, coordinator, reporter: this.#reporter, subscription, instanceId: null },
-      ...{ assignor: 'range', transactional: false, sessionTimeoutMs, rebalanceTimeoutMs: 2 * sessionTimeoutMs },
+    const member = toolMember(this.#client, {
+      ...{ group, topic: this.#topic, sessionTimeoutMs, reporter: this.#reporter },
       onFatal: error => this.#failed.abort(error),
     })
     const stopping = AbortSignal.any([signal, this.#failed.signal])
@@ -111,10 +111,7 @@ class GroupReader {
         this.#failed.signal.throwIfAborted()
       }
     } finally {
-      // The coordinator may hold back its response to a join for a long time.
-      coordinator.interrupt()
-      await within(this.#client.host.clock, leaveMs, [], limit => member.leave(limit)).catch(() => {})
-      coordinator.close()
+      await member.leave(leaveMs)
     }
   }
 

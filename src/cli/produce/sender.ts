@@ -7,10 +7,8 @@ import { partitionOfKey } from '../../base/murmur2.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import { type KafkaError, ProduceError } from '../../clients/kafka/api/errors.ts'
 import type { Appended, Compression } from '../../clients/kafka/api/types.ts'
-import type { Cluster } from '../../clients/kafka/connections/cluster.ts'
-import { Reporter } from '../../clients/kafka/core/failures.ts'
-import type { Destination } from '../../clients/kafka/producing/call.ts'
-import { Producer } from '../../clients/kafka/producing/producer.ts'
+import type { Cluster } from '../../clients/kafka/inner/connecting.ts'
+import { SerialProducer } from '../../clients/kafka/inner/producing.ts'
 import type { ClusterConnection, TopicFacts } from '../client/connection.ts'
 import { clusterAt } from '../client/kafka-client.ts'
 import { CliError, isConnectionFailure, isLasting } from '../terminal/failure.ts'
@@ -47,8 +45,8 @@ const closedWithoutAcks =
 
 export class BatchSender implements Disposable {
   readonly #client: Cluster
-  readonly #producer: Producer
-  readonly #destination: Destination
+  readonly #producer: SerialProducer
+  readonly #topic: string
   readonly #settings: SendSettings
   readonly #partitions: number
   /** The first and last acknowledged offset of each partition. */
@@ -80,17 +78,17 @@ export class BatchSender implements Disposable {
 
   private constructor(client: Cluster, topic: TopicFacts, settings: SendSettings, { signal, onRetry }: Retries) {
     const { acks, compression } = settings
-    const reporter = new Reporter(client.host, () => {})
-    reporter.onRetry = error => {
-      onRetry(error)
-      this.#noteFailure(error as KafkaError)
-    }
     this.#client = client
-    this.#producer = new Producer(client, reporter, null, {
+    this.#producer = new SerialProducer(client, topic.name, {
       acks: acks === 'all' ? -1 : Number(acks),
       timeoutMs: produceMsMax,
+      compression,
+      onRetry: error => {
+        onRetry(error)
+        this.#noteFailure(error as KafkaError)
+      },
     })
-    this.#destination = { name: topic.name, compression, mayCreate: false, isSerial: true }
+    this.#topic = topic.name
     this.#settings = settings
     this.#partitions = topic.partitions.length
     this.#keyless = Math.floor(Math.random() * this.#partitions)
@@ -123,11 +121,11 @@ export class BatchSender implements Disposable {
   /** Returns the error of the first record that failed. */
   async #sendTo(partition: number, records: readonly OutgoingRecord[]): Promise<TidelogError | null> {
     const nowMs = Date.now()
-    const encode = () =>
-      records.map(({ key, value, headers, timestampMs = nowMs }) => ({ key, value, headers, timestampMs, partition }))
-    const options = { timeoutMs: Number.POSITIVE_INFINITY, signal: this.#givenUp.signal }
+    const encoded = records.map(({ key, value, headers, timestampMs = nowMs }) => {
+      return { key, value, headers, timestampMs, partition }
+    })
     try {
-      await this.#producer.produce(this.#destination, records.length, encode, options, places => this.#count(places))
+      this.#count(await this.#producer.produce(encoded, this.#givenUp.signal))
       return null
     } catch (error) {
       if (!(error instanceof ProduceError)) throw error
@@ -158,7 +156,7 @@ export class BatchSender implements Disposable {
    * if any.
    */
   summary(): string {
-    const { name } = this.#destination
+    const name = this.#topic
     const lacksOffsets = this.#settings.acks === '0'
     const what = lacksOffsets ? 'sent without acknowledgement' : 'acknowledged'
     const parts = [...this.#offsets]
