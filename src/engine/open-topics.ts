@@ -66,12 +66,19 @@ export class OpenTopicRegistry {
       this.#known = { dynamic, defaults, settings: new WeakMap() }
     }
     const { defaults, settings: known } = this.#known
-    // A dynamic default ranks below the topic's own configs and above everything else, so it can be passed in as if it
-    // were a topic config.
-    const settings =
-      known.get(configs) ?? this.#deps.settingsOf(defaults.size === 0 ? configs : new Map([...defaults, ...configs]))
+    const settings = known.get(configs) ?? this.#withDefaults(configs, defaults)
     known.set(configs, settings)
     return settings
+  }
+
+  /**
+   * A dynamic default ranks below the topic's own configs and above everything else, so it can be passed in as if it
+   * were a topic config. But only a retention of the topic's own ends the holds of queues.
+   */
+  #withDefaults(configs: Configs, defaults: Configs): TopicSettings {
+    const own = this.#deps.settingsOf(configs)
+    if (defaults.size === 0) return own
+    return { ...this.#deps.settingsOf(new Map([...defaults, ...configs])), queueHolds: own.queueHolds }
   }
 
   /** Whether dynamic broker configs or tenants have changed since the last `follow`. */

@@ -5,6 +5,7 @@ import type { Offset } from '../../base/ids.ts'
 import type { Acknowledgement, TakenRecord } from '../../broker/queues/api.ts'
 import { groupId, ok, QueueWorld, topic, valuesOf, watched } from '../../broker/queues/testing/queue-world.ts'
 import { startNode } from '../../broker/testing/engine-broker.ts'
+import { clusterWide } from '../../cluster/broker-configs.ts'
 import { ManualClock } from '../../io/testing/clock.ts'
 import { MemoryDisk } from '../../io/testing/disk.ts'
 import { ownLetterTopicOf } from '../../security/own-letter-topics.ts'
@@ -121,6 +122,18 @@ test('a named topic keeps the dead jobs of each group that shares it, and outlas
   await t.clock.run(1_000)
   assert.equal((await t.run(t.node.broker.queueStore.deleteGroup(groupId))).error, 'NONE')
   assert.equal(await t.kept(deadLetters), 0)
+})
+
+test("a retention that is set on the running broker is no topic's own, and waits for unfinished and dead jobs", async () => {
+  await using t = await start()
+  await t.open({ deadLetters: 'dlq.jobs' })
+  const { brokerConfigs, node } = t.node.engine
+  const retention = new Map([['log.retention.ms', '30000']])
+  await t.run(brokerConfigs.change(clusterWide, node.metadata.brokerConfigs.version, retention))
+  await t.add('a')
+  assert.equal(await t.kept(), 1)
+  await t.work('reject')
+  assert.deepEqual([await t.kept(), await t.kept('dlq.jobs')], [0, 1])
 })
 
 test('`deadLetters: false` only counts dead jobs, also after a start without it', async () => {
