@@ -16,6 +16,7 @@ import { type NodesScenario, runNodes } from './full/run.ts'
 import { clientScenarios, exactlyOnceScenarios, heavyScenarios, newGroupScenarios } from './full/scenarios/client.ts'
 import { nodesScenarios } from './full/scenarios/index.ts'
 import { operatorScenarios } from './full/scenarios/operators.ts'
+import { keptJobs } from './full/scenarios/queues.ts'
 import { openEngine } from './single/node.ts'
 import { scenarios } from './single/scenarios/index.ts'
 import { type SweepFault, sweepScenario } from './single/scenarios/sweep.ts'
@@ -24,6 +25,7 @@ import { seasonScenarios, yearScenarios } from './year/scenarios.ts'
 
 export const wholeNodeScenarios = [
   ...nodesScenarios,
+  keptJobs,
   ...clientScenarios,
   ...exactlyOnceScenarios,
   ...newGroupScenarios,
@@ -60,7 +62,7 @@ export interface WorldOfScenarios {
 export const worlds: Readonly<Record<WorldName, WorldOfScenarios>> = {
   node: { scenarios, job: seed => nodeJob(seed, drawn(scenarios, seed)) },
   cluster: { scenarios: clusterScenarios, job: seed => clusterJob(seed, drawn(clusterScenarios, seed)) },
-  nodes: { scenarios: nodesScenarios, job: seed => nodesJob(seed, drawn(nodesScenarios, seed)) },
+  nodes: { scenarios: [...nodesScenarios, keptJobs], job: seed => nodesJob(seed, drawn(nodesScenarios, seed)) },
   // A subset of the whole-node scenarios, which `nodes` already lists. Each gets an equal share of the seeds.
   operators: {
     scenarios: [],

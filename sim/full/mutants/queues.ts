@@ -177,6 +177,18 @@ export const queueMutants = [
     '',
   ]),
   planted(
+    'retention deletes the jobs that a queue has only read',
+    'queues-kept',
+    ['unfinished job deleted'],
+    ['src/services/queues/holds/job-hold.ts', 'start }) => [partition, start]', 'frontier }) => [partition, frontier]'],
+  ),
+  planted(
+    'retention deletes the letter of a retried job before that has run',
+    'queues-kept',
+    ['dead job deleted'],
+    ['src/services/queues/holds/letter-hold.ts', 'hasFinishedRetried === true ? from : 0', 'from'],
+  ),
+  planted(
     'a partition is given before it is revoked',
     'consumer-group-faults',
     ['two owners'],

@@ -7,10 +7,11 @@ import { isUndecided } from '../../../src/engine/api/faults.ts'
 import { resultsTopicName } from '../../../src/services/queues/handles/ends.ts'
 import { startLimitMs } from '../cluster.ts'
 import { anyFault, stop } from '../faults.ts'
-import { replaceDisks } from '../operator.ts'
+import { replaceDisks, skewClock } from '../operator.ts'
 import { drawQueuePlan, groupId, jobsTopic, type QueueContext, type QueuePlan } from '../queues/context.ts'
 import { HandleUsers } from '../queues/handle-users.ts'
 import { Jobs } from '../queues/jobs.ts'
+import { KeptJobs, keptJobsConfigs } from '../queues/kept-jobs.ts'
 import { Members, memberConfigs } from '../queues/members.ts'
 import {
   type Action,
@@ -249,6 +250,30 @@ export const queueScenarios: readonly NodesScenario[] = [
     },
   },
 ]
+
+/** It is not among `queueScenarios`, so that each seed keeps its scenario. It runs only by its name. */
+export const keptJobs: NodesScenario = {
+  ...wishes,
+  configs: keptJobsConfigs,
+  fiveShare: 1,
+  tuning: prng => ({ retentionCheckMs: prng.pick([100, 400]) }),
+  name: 'queues-kept',
+  title: 'by default, retention waits for unfinished and dead jobs and then deletes them, while nodes and clocks fail',
+  run: async run => {
+    const jobs = new KeptJobs(run)
+    await jobs.begin()
+    const topic = () => run.prng.pick([jobsTopic, jobs.letters, offsetsTopicName, offsetsTopicName])
+    const hitOne = () => hit(run, partitionOf(run, topic())?.partition.leader ?? null)
+    const faults = [anyFault, hitOne, hitOne, () => move(run, topic()), skewClock]
+    for (let left = 6; left > 0; left--) {
+      jobs.ground.isResting = run.prng.chance(0.4)
+      await disturb(run, faults, 1)
+    }
+    jobs.ground.isResting = false
+    heal(run)
+    if (!run.isBroken) await jobs.finish()
+  },
+}
 
 function tell({ faults, climax, actions = [], plan, hasMembers = false }: Story): NodesScenario['run'] {
   return async run => {
