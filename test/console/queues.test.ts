@@ -70,7 +70,7 @@ test("a queue's settings are shown to a user who may describe its configs", asyn
   assert.match(await cellsOf(page, 'Rate window'), /\|1 min\|/)
   assert.match(await cellsOf(page, 'Order'), /\|per key\|/)
   assert.match(await cellsOf(page, 'Dead letters'), /\|dlq\.mail\|/)
-  assert.match(await cellsOf(page, 'Isolation'), /\|read_committed, unless a Kafka share consumer/)
+  assert.match(await cellsOf(page, 'Isolation'), /\|read_committed, unless only Kafka share consumers use the queue/)
   assert.match(await cellsOf(page, 'Retention'), /\|7 d default\|/)
   assert.match(await cellsOf(page, 'Retention waits for'), /\|mail\|keepUnfinished\|/)
   assert.match(await cellsOf(page, 'Job ids are kept'), /\|1 h default\|idWindowMs\|/)
