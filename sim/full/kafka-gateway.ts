@@ -35,6 +35,11 @@ export const notIdempotent = { producerId: -1, producerEpoch: -1, baseSequence: 
 /** The topic stores batches unchanged. */
 const plainly = { stampsAppendTime: false }
 const requestTimeoutMs = 30_000
+/**
+ * Each simulated request has a connection of its own, so nothing would slow a producer with acks=0 that outruns the
+ * disks. Beyond this many unfinished requests at a node it drops batches, as with a full socket.
+ */
+const unansweredMax = 64
 
 interface Shown {
   highWatermark: number
@@ -51,6 +56,7 @@ export class KafkaGateway implements ClientGateway {
   readonly #serials = new Map<string, number>()
   /** What clients were last shown, by node incarnation and partition. */
   readonly #shown = new WeakMap<NodeIncarnation, Map<number, Shown>>()
+  readonly #unanswered = new WeakMap<NodeIncarnation, number>()
   readonly #topic: string
   #correlation = 0
 
@@ -102,11 +108,13 @@ export class KafkaGateway implements ClientGateway {
     const { acks, partition } = request
     this.#visit<SimProduceResponse>(node, onAnswer, async incarnation => {
       const batch = this.#batchOf(request)
-      const answer = await this.#ask(incarnation, apis.produce, 9, {
+      const body = {
         acks: acks === 'all' ? -1 : acks,
         timeoutMs: requestTimeoutMs,
         topicData: [{ name: this.#topic, partitionData: [{ index: partition, records: ropeOf(batch) }] }],
-      })
+      }
+      if (acks === 0) return this.#produceUnanswered(incarnation, body)
+      const answer = await this.#ask(incarnation, apis.produce, 9, body)
       const { errorCode = -1, baseOffset: base = -1 } = answer?.responses[0]?.partitionResponses[0] ?? {}
       const error = kafkaErrorName(errorCode)
       // A Kafka error code does not tell the client whether the records were written.
@@ -252,16 +260,32 @@ export class KafkaGateway implements ClientGateway {
     })
   }
 
+  async #produceUnanswered(incarnation: NodeIncarnation, body: Draft<typeof apis.produce.request>): Promise<never> {
+    const unfinished = () => this.#unanswered.get(incarnation) ?? 0
+    if (unfinished() < unansweredMax) {
+      this.#unanswered.set(incarnation, unfinished() + 1)
+      try {
+        await this.#send(incarnation, apis.produce, 9, body)
+      } finally {
+        this.#unanswered.set(incarnation, unfinished() - 1)
+      }
+    }
+    return new Promise(() => {})
+  }
+
+  #send<A extends Api>(incarnation: NodeIncarnation, api: A, version: number, body: Draft<A['request']>) {
+    const whole = encodeRequest(api, version, { correlationId: ++this.#correlation, clientId: 'simulated' }, body)
+    const frame = copyIn(this.#cluster.memory, sliceRope(whole, frameLengthBytes, whole.length))
+    return incarnation.broker?.handle(frame, connectionFor(incarnation.connection, api))
+  }
+
   async #ask<A extends Api>(
     incarnation: NodeIncarnation,
     api: A,
     version: number,
     body: Draft<A['request']>,
   ): Promise<Body<A['response']>> {
-    const whole = encodeRequest(api, version, { correlationId: ++this.#correlation, clientId: 'simulated' }, body)
-    const frame = copyIn(this.#cluster.memory, sliceRope(whole, frameLengthBytes, whole.length))
-    const answer = await incarnation.broker?.handle(frame, connectionFor(incarnation.connection, api))
-    // With acks=0 there is no response.
+    const answer = await this.#send(incarnation, api, version, body)
     if (answer == null) return new Promise(() => {})
     const copy = Buffer.concat(answer.chunks as Buffer[], answer.length)
     answer.release?.()

@@ -102,6 +102,7 @@ async function live(run: NodesRun, days: number, backups: OldBackup[]): Promise<
   const churn = new Churn(run)
   const [stored, entries] = [new Levels(), new Levels()]
   const starts: [early: number[], late: number[]] = [[], []]
+  const counted: { isLate: boolean; nodes: Map<string, number>[] }[] = []
   await complete(run, churn.begin())
   for (let day = 0; day < days && !run.isBroken; day++) {
     const isLate = day >= days / 2
@@ -121,10 +122,13 @@ async function live(run: NodesRun, days: number, backups: OldBackup[]): Promise<
     if (backupAgesDays.includes(days - day)) backups.push(await backUp(run))
     if (restarts || (day + 1) % Math.floor(days / 2 / censuses) !== 0) continue
     const nodes = Array.from(run.machines.values(), ({ incarnation }) => countEntries({ ...incarnation }, isLeftOut))
-    for (const name of new Set(nodes.flatMap(counts => [...counts.keys()])))
-      entries.note(name, isLate, Math.max(...nodes.map(counts => counts.get(name) ?? 0)))
+    counted.push({ isLate, nodes })
   }
   if (run.isBroken) return
+  // A table that a census lacks, such as one of a queue that is not loaded, has no entries then.
+  for (const name of new Set(counted.flatMap(({ nodes }) => nodes.flatMap(counts => [...counts.keys()]))))
+    for (const { isLate, nodes } of counted)
+      entries.note(name, isLate, Math.max(...nodes.map(counts => counts.get(name) ?? 0)))
   // Now and then, a start replays one more journal file than the others do.
   stored.noteWithoutOutliers('bytes read at a start', starts)
   run.count('tables watched', entries.peaks.size)

@@ -17,7 +17,12 @@ const balance: NodesScenario = {
     const nodeId = await run.add()
     const writersAt = (id: number) => loadOf(run.metadata?.loads ?? new Map(), id as NodeId).writers
     const isSettled = () => run.machine(nodeId).incarnation?.engine?.node.load.status?.isSettled === true
-    if (!(await run.poll(isSettled, 100, 10_000)) || writersAt(nodeId) === 0) {
+    // Where writers rotate, a node has none at times.
+    const rotates = run.metadata?.topics
+      .values()
+      .some(({ configs }) => configs.get('tidelog.segment.writer') === 'rotate')
+    const writes = () => run.poll(() => writersAt(nodeId) > 0, 100, rotates ? 5000 : 0)
+    if (!(await run.poll(isSettled, 100, 10_000)) || !(await writes())) {
       return run.broken('no balance', `the nodes write ${run.nodeIds.map(writersAt)} partitions`)
     }
     const hasLoads = () => run.engines.every(({ node }) => (node.load.status?.loads.length ?? 0) > 0)
