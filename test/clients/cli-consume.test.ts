@@ -36,13 +36,16 @@ it('consume prints aborted and open transactions only with the isolation level u
     await tx.produce(topic, { value: 'open' })
     await topic.produce({ value: 'behind' })
     const argsOf = (flags: string) => `consume t ${flags}`.split(' ')
-    for (const flags of ['-o beginning', '-g b --isolation uncommitted'])
+    for (const flags of ['--isolation uncommitted', '-g b --isolation uncommitted'])
       assert.equal(await cli.text(argsOf(flags)), 'aborted\ncommitted\nopen\nbehind\n')
-    const readers = ['--isolation committed', '-g a'].map(flags => cli.start(argsOf(flags)))
+    const readers = ['--isolation committed', '-g a', '--follow -n 3'].map(flags => cli.start(argsOf(flags)))
     for (const reader of readers) {
       await eventually(waitMsMax, 'the note', () => /a transaction is open at offset 4 of t-0/.test(reader.stderr))
       assert.equal(reader.stdout, 'committed\n')
     }
+    const plain = await cli.start(['consume', 't']).ended()
+    assert.deepEqual([plain.code, plain.stdout], [1, 'committed\n'])
+    assert.match(plain.stderr, /open at offset 4 of t-0, so later records were not printed.*--isolation uncommitted/)
     return readers
   })
   for (const reader of waiting) {
@@ -67,7 +70,7 @@ it('consume --follow prints each record once through a kill of its broker, with 
   assert.equal(await cli.text(['consume', 't', '-g', 'g']), '')
 })
 
-it("consume --group goes on from the group's offsets when its address fails over to a copy", async () => {
+it("consume --group goes on from the group's offsets when its address fails over to a copy, and without a group it fails", async () => {
   await using eastDir = await tempDir()
   await using westDir = await tempDir()
   await using copy = await Tidelog.start({ dataDir: westDir.path })
@@ -78,13 +81,16 @@ it("consume --group goes on from the group's offsets when its address fails over
   const cli = new Cli(east.address)
   await cli.text(['produce', 't', '--create'], 'before\n')
   const reader = cli.start(['consume', 't', '--follow', '-g', 'g'])
-  await eventually(waitMsMax, 'the first record', () => reader.stdout !== '')
+  const alone = cli.start(['consume', 't', '--follow'])
+  await eventually(waitMsMax, 'the first record', () => reader.stdout !== '' && alone.stdout !== '')
   await east.kill()
   await using _west = await Tidelog.start({ dataDir: westDir.path, port: east.port })
   await cli.text(['produce', 't'], 'after\n')
   await eventually(waitMsMax, 'the second record', () => reader.stdout.includes('after'))
-  // The new record may come before the command has noticed the other cluster, and then comes again.
-  assert.match(await stop(reader), /^before\n(after\n){1,2}$/)
+  assert.equal(await stop(reader), 'before\nafter\n')
+  const { code, stdout, stderr } = await alone.ended()
+  assert.deepEqual([code === 0, stdout], [false, 'before\n'])
+  assert.match(stderr, /leads to another cluster/)
 })
 
 it('consume skips deleted records and says so, and a group goes on after them', async () => {

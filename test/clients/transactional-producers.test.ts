@@ -128,7 +128,7 @@ for (const brokers of [1, 3]) {
 
       const cli = new Cli(cluster.bootstrap)
       const consumed = async (...words: string[]) => (await cli.text(['consume', 'mixed', ...words])).trim().split('\n')
-      assert.deepEqual(await consumed(), ['one', 'two', 'three', 'four', 'five'])
+      assert.deepEqual(await consumed('--isolation=uncommitted'), ['one', 'two', 'three', 'four', 'five'])
       const readers = ['--isolation-level=read_committed', '--group=works'].map(flag =>
         cli.start(['consume', 'mixed', flag]),
       )

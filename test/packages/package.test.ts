@@ -70,6 +70,7 @@ const examples = [
   ['closed', 'test'],
   ['cluster', 'test'],
   ['exactly-once', 'test'],
+  ['table', 'test'],
   ['avro', 'test'],
   ['sql', 'test'],
   ['mail', 'test'],

@@ -46,6 +46,9 @@ export class GroupOracle {
   /** The partitions that were added when the group already had committed offsets. */
   readonly #added = new Set<string>()
 
+  /** Whether a value was sent after a member was ready. */
+  #isOwed: ((value: string) => boolean) | null = null
+
   constructor(rules: GroupRules, broken: (kind: string, text: string) => void) {
     this.#rules = rules
     this.#broken = broken
@@ -79,6 +82,11 @@ export class GroupOracle {
     this.#commits.push(commit)
   }
 
+  /** Only the first call counts. */
+  ready(isSentLater: (value: string) => boolean): void {
+    this.#isOwed ??= isSentLater
+  }
+
   partitionAdded(partition: string): void {
     if (this.#commits.length > 0) this.#added.add(partition)
   }
@@ -108,6 +116,8 @@ export class GroupOracle {
       const isFromLatest = this.#rules.from === 'latest' && !this.#added.has(partition)
       const all = this.#commitsOf(partition)
       const first = isFromLatest ? startOf(started, all) : 0
+      const missed = records.find(({ offset, value }) => offset < first && this.#isOwed?.(value))
+      if (missed !== undefined) this.#broken('missed after ready', placeOf({ partition, ...missed }))
       // Until the first delivery, one consumer's start may replace another's.
       const usedMs = isFromLatest ? Math.min(...started.map(({ atMs }) => atMs)) : 0
       const commits = all.filter(({ isOfMember, atMs }) => isOfMember || atMs >= usedMs)

@@ -13,6 +13,8 @@ import type { Sent } from './produce-oracle.ts'
 import { kindOf } from './producer.ts'
 
 export const deadLetterTopic = 'dead'
+/** It is created after the faults, and only a pattern finds it. */
+export const lateTopic = 'late-1'
 export const sessionTimeoutMs = 3000
 
 /** With KIP-848, the brokers have the timeouts. */
@@ -41,7 +43,9 @@ export class Group {
   readonly members: Member[] = []
   /** While this holds, a few handlers take long, even longer than a session. */
   hasSlowHandlers = true
+  readonly hasPattern: boolean
   readonly #network: ClientNetwork
+  readonly #sent: readonly Sent[]
   readonly #topics: readonly string[]
   readonly #namesById: ReadonlyMap<string | undefined, string>
   readonly #from: 'earliest' | 'latest'
@@ -57,6 +61,8 @@ export class Group {
     this.name = name
     this.#topics = topics
     this.#namesById = new Map(topics.map(topic => [cluster.metadata?.topicNamed(topic)?.id, topic]))
+    this.#sent = sent
+    this.hasPattern = prng.chance(0.3)
     this.#from = prng.chance(0.3) && !hasWideTopic ? 'latest' : 'earliest'
     this.#isStatic = prng.chance(0.3)
     this.#timeoutMs = !isCalm && prng.chance(0.25) ? 500 : null
@@ -69,6 +75,7 @@ export class Group {
     }
     this.oracle = new GroupOracle(rules, (kind, text) => cluster.broken(kind, `${name}: ${text}`))
     cluster.count(`client: groups from ${this.#from}`)
+    if (this.hasPattern) cluster.count('client: groups with patterns')
     if (this.#isStatic) cluster.count('client: groups of static members')
     network.exchangeListeners.push(exchange => this.#observe(exchange))
     for (let slot = prng.between(1, 4); slot > 0; slot--) this.#start(slot - 1)
@@ -87,6 +94,13 @@ export class Group {
     const slowMs = isCalm ? 300 : prng.pick([300, 300, 1.5 * sessionTimeoutMs])
     const plan: MemberPlan = {
       topics: this.#topics,
+      hasPatterns: this.hasPattern,
+      // A stop repeats the records that have passed a postponed one.
+      mayPostpone: !isCalm,
+      onReady: () => {
+        const earlier = new Set(this.#sent.map(({ value }) => value))
+        this.oracle.ready(value => !earlier.has(value) && this.#sent.some(one => one.value === value))
+      },
       batchSize,
       drawMs: () => (this.hasSlowHandlers && prng.chance(0.01) ? slowMs : prng.pick([0, 2, 20])) * prng.float(),
       drawBlockMs: () =>
@@ -117,7 +131,7 @@ export class Group {
     if (group !== this.name) return
     const commit = decoded(apis.offsetCommit, exchange)
     for (const { topicId, partitions } of commit?.request.topics ?? []) {
-      const topic = this.#namesById.get(topicId) as string
+      const topic = this.#namesById.get(topicId) ?? lateTopic
       const results = commit?.response.topics.find(one => one.topicId === topicId)?.partitions
       for (const { partitionIndex: partition, committedOffset: offset } of partitions) {
         const isAccepted = results?.find(result => result.partitionIndex === partition)?.errorCode === 0

@@ -7,6 +7,7 @@ import type {
   Consumer,
   Kafka,
   TopicPartition,
+  TopicPattern,
 } from '../../../src/clients/kafka/api/types.ts'
 import { formatError } from '../../single/world.ts'
 import type { NodesCluster } from '../cluster.ts'
@@ -20,6 +21,10 @@ import { kindOf } from './producer.ts'
 
 export interface MemberPlan {
   readonly topics: readonly string[]
+  /** Whether it also consumes the topics that begin with `late-`, and may ask for the others by pattern. */
+  readonly hasPatterns: boolean
+  readonly mayPostpone: boolean
+  readonly onReady: () => void
   readonly options: ConsumeOptions & { readonly concurrency: number; readonly graceMs: number }
   /** Draws how long a handler takes. */
   readonly drawMs: () => number
@@ -30,8 +35,10 @@ export interface MemberPlan {
 }
 
 /** Only the main topic has JSON. */
-const openTopic = (kafka: Kafka, name: string) =>
-  name === topicName ? kafka.topic<string>(name) : kafka.topic(name, { codec: 'string' })
+function openTopic(kafka: Kafka, name: string, isByPattern: boolean): TopicPattern<string> {
+  const options = { codec: name === topicName ? 'json' : 'string' } as const
+  return isByPattern ? kafka.topic<string>(new RegExp(`^${name}$`), options) : kafka.topic<string>(name, options)
+}
 
 /** A record's value as the log has it. */
 const storedValue = ({ topic, value }: ConsumedRecord<string>) =>
@@ -42,6 +49,7 @@ export class Member {
   readonly consumer: Consumer
   /** Whether a broker has executed an abandoned join with this member's instance id. */
   mayBeFenced = false
+  isReady = false
   readonly #cluster: NodesCluster
   readonly #plan: MemberPlan
   readonly #oracle: GroupOracle
@@ -52,6 +60,8 @@ export class Member {
     readonly signal: AbortSignal
     readonly startedMs: number
   }>()
+  /** By partition and offset, what was postponed since the partition's assignment. */
+  readonly #postponed = new Map<string, Map<number, { readonly attempt: number; readonly dueMs: number }>>()
   #isStopped = false
 
   constructor(network: ClientNetwork, name: string, plan: MemberPlan, oracle: GroupOracle) {
@@ -59,8 +69,9 @@ export class Member {
     this.#plan = plan
     this.#oracle = oracle
     this.process = new ClientProcess(network, name, {})
-    const { kafka } = this.process
-    const topics = plan.topics.map(topic => openTopic(kafka, topic))
+    const { kafka, prng } = this.process
+    const topics = plan.topics.map(topic => openTopic(kafka, topic, plan.hasPatterns && prng.chance(0.5)))
+    if (plan.hasPatterns) topics.push(openTopic(kafka, 'late-.*', true))
     const options: ConsumeOptions = {
       ...plan.options,
       onAssigned: partitions => this.#assign(partitions),
@@ -74,6 +85,8 @@ export class Member {
             size: plan.batchSize,
           })
     this.#cluster.spawn(() => this.#watch())
+    // `done` tells of a failure.
+    this.consumer.ready.then(() => (this.isReady = true)).then(plan.onReady, () => {})
   }
 
   /** Stops the consumer first or leaves that to `close`, as programs do. */
@@ -112,6 +125,7 @@ export class Member {
     for (const name of names) {
       if (this.#assigned.has(name)) this.process.broken('wrong hooks', `${name} is assigned twice`)
       this.#assigned.set(name, new Map())
+      this.#postponed.set(name, new Map())
     }
     if (this.#holding.some(({ record }) => names.includes(record.partition)))
       this.#cluster.count('client: partitions assigned again while their handler runs')
@@ -141,7 +155,7 @@ export class Member {
     return [...this.#running].filter(({ signal }) => !signal.aborted)
   }
 
-  async #handle(consumed: readonly ConsumedRecord<string>[], { attempt, signal }: Attempt): Promise<void> {
+  async #handle(consumed: readonly ConsumedRecord<string>[], { attempt, signal, postpone }: Attempt): Promise<void> {
     const { process } = this
     const { prng } = process
     const { scheduler } = this.#cluster
@@ -150,6 +164,14 @@ export class Member {
     const lanes = this.#assigned.get(record.partition)
     process.note(`starts ${record.partition}`, record.offset, records.length)
     this.#checkStart(record, lanes)
+    const postponed = this.#postponed.get(record.partition)
+    const promised = postponed?.get(record.offset)
+    postponed?.delete(record.offset)
+    if (promised !== undefined && (attempt !== promised.attempt || scheduler.nowMs < promised.dueMs - 1))
+      process.broken(
+        'wrong postponement',
+        `offset ${record.offset} has attempt ${attempt}, after ${JSON.stringify(promised)}`,
+      )
     this.#oracle.started(records, scheduler.nowMs)
     const running = { record, signal, startedMs: scheduler.nowMs }
     this.#running.add(running)
@@ -163,6 +185,13 @@ export class Member {
     if (waitMs > 0) await process.sleep(waitMs)
     this.#running.delete(running)
     if (signal.aborted) this.#cluster.count('client: handlers aborted')
+    if (this.#plan.mayPostpone && !signal.aborted && !record.partition.startsWith(tableTopic) && prng.chance(0.02)) {
+      const delayMs = prng.pick([0, 30, 300])
+      process.note(`postpones ${record.partition}`, record.offset, delayMs)
+      this.#cluster.count('client: handlers postponed')
+      postponed?.set(record.offset, { attempt, dueMs: scheduler.nowMs + delayMs })
+      return postpone(delayMs)
+    }
     const kinds = records.map(({ value }) => kindOf(value))
     const fails = kinds.includes('poison') || (kinds.includes('flaky') && attempt < 3 && prng.chance(0.7))
     // Some handlers ignore their signal.

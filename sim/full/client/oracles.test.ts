@@ -55,6 +55,7 @@ function consumed(history: string, rules: Partial<GroupRules> = {}): string[] {
     if (action === 'dead') oracle.deadLetter(record.value, atMs)
     if (action === 'commit' || action === 'begin')
       oracle.committed({ partition: 't-0', offset, atMs, isOfMember: action === 'commit' })
+    if (action === 'ready') oracle.ready(value => values.indexOf(value) >= offset)
     if (action === 'add') oracle.partitionAdded('t-0')
   }
   oracle.check(logOf(...values), new Set(['a', 'b']))
@@ -74,6 +75,8 @@ test("a group's oracle lets a group from 'latest' skip only what precedes its fi
   assert.deepEqual(consumed('begin 0, begin 1, handle 1, commit 2', rules), [])
   assert.deepEqual(consumed('begin 3, begin 1, handle 1, commit 2', rules), [])
   assert.deepEqual(consumed('begin 1, commit 2', rules), ['commit passes a record'])
+  assert.deepEqual(consumed('begin 1, ready 1', rules), [])
+  assert.deepEqual(consumed('ready 1, begin 3', rules), ['missed after ready'])
   assert.deepEqual(consumed('handle 0', rules), ['older than the group'])
   assert.deepEqual(consumed('begin 1, start 1, begin 3', rules), ['commit passes a record'])
   assert.deepEqual(consumed('begin 0, add, begin 1', rules), ['commit passes a record'])

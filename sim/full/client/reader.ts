@@ -1,4 +1,5 @@
-/** A program that reads topics without a group: each from its start for ever, and again and again up to its end. */
+/** A program that reads topics without a group: each from its start for ever, and again and again up to its end or from there. */
+import { onAbort } from '../../../src/base/on-abort.ts'
 import type { KafkaError } from '../../../src/clients/kafka/api/errors.ts'
 import type { ReadOptions } from '../../../src/clients/kafka/api/types.ts'
 import { formatError } from '../../single/world.ts'
@@ -37,6 +38,7 @@ export class Reader {
       cluster.spawn(() => this.#read(reading, { until: 'never' }))
     }
     cluster.spawn(() => this.#readToEnds(sent))
+    cluster.spawn(() => this.#readFromEnds(sent))
   }
 
   /** Describes a partition whose last record has not been read. Null if there is none. */
@@ -85,7 +87,8 @@ export class Reader {
         const { partition, offset: from } = process.prng.pick(confirmed)
         const last = Math.max(...confirmed.filter(one => one.partition === partition).map(({ offset }) => offset))
         const reading: Reading = { topic: topicName, from, records: new Map() }
-        await this.#read(reading, { partition, from })
+        const until = process.prng.pick(['end', 'never'] as const)
+        await this.#read(reading, { partition, from: process.prng.pick([from, { [partition]: from }]), until }, true)
         if (signal.aborted) return
         const name = partitionName({ topic: topicName, partition })
         const read = reading.records.get(name)?.at(-1)?.offset ?? -1
@@ -96,14 +99,44 @@ export class Reader {
     }
   }
 
-  async #read(reading: Reading, options: ReadOptions): Promise<void> {
+  /** Once a read from the end is ready, it must not pass over the next record that is sent. */
+  async #readFromEnds(sent: readonly Sent[]): Promise<void> {
     const { process } = this
     const { signal } = this.#abort
+    const topic = process.kafka.topic(topicName, { codec: 'string' })
+    while (!signal.aborted) {
+      const records = topic.read({ from: 'latest', until: 'never', signal })
+      await records.ready.catch(error => signal.aborted || process.broken('read ends', formatError(error)))
+      const later = sent.length
+      const { value: first } = await records.next()
+      await records.return()
+      await process.sleep(3000 * process.prng.float())
+      if (first === undefined) continue
+      this.#cluster.count('client: reads from the end')
+      for (const { outcome, value } of sent.slice(later)) {
+        if (typeof outcome !== 'string' && outcome.partition === first.partition && outcome.offset < first.offset)
+          process.broken('missed after ready', brief(value))
+      }
+    }
+  }
+
+  async #read(reading: Reading, options: ReadOptions, endsWhenCaughtUp = false): Promise<void> {
+    const { process } = this
+    const ending = new AbortController()
+    const { signal } = ending
+    const unsubscribe = onAbort(this.#abort.signal, () => ending.abort())
     const topic = process.kafka.topic(reading.topic, { codec: 'string' })
     this.#readings.push(reading)
     this.#iterations++
     try {
-      for await (const record of topic.read({ ...options, signal })) {
+      const records = topic.read({ ...options, signal })
+      // The loop reports a failure.
+      if (endsWhenCaughtUp && options.until === 'never')
+        records.caughtUp.then(
+          () => ending.abort(),
+          () => {},
+        )
+      for await (const record of records) {
         const name = partitionName(record)
         const read = reading.records.get(name) ?? []
         read.push({ offset: record.offset, value: record.value ?? '' })
@@ -117,6 +150,7 @@ export class Reader {
       const isCancelled = options.until !== 'never' && signal.aborted && (error as KafkaError).code === 'CANCELLED'
       if (!isCancelled) process.broken('read ends', `${reading.topic}: ${formatError(error)}`)
     }
+    unsubscribe()
     this.#iterations--
   }
 }

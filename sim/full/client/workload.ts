@@ -9,8 +9,9 @@ import { KafkaClient } from '../kafka-client.ts'
 import { topicName } from '../run.ts'
 import { Table, tableTopic } from '../table.ts'
 import { groundAt } from '../transactions.ts'
-import { deadLetterTopic, Group } from './group.ts'
-import type { ClientProcess } from './process.ts'
+import { deadLetterTopic, Group, lateTopic } from './group.ts'
+import { partitionName } from './logs.ts'
+import { ClientProcess } from './process.ts'
 import { checkProduced, type Sent } from './produce-oracle.ts'
 import { type Kind, Producer, refusingConfigs } from './producer.ts'
 import { closeMs, healedLimitMs, Programs } from './programs.ts'
@@ -84,15 +85,20 @@ export class Workload extends Programs {
     this.#isStopping = true
     await this.#endTransactions()
     await this.#table?.finish()
+    if (groups.some(({ hasPattern }) => hasPattern)) await this.#addLateTopic()
     // Requests that the producers have given up may still be executed.
     await run.pass(2000)
     const logs = await this.read(this.#topics)
+    const withLate = groups.some(({ hasPattern }) => hasPattern)
+      ? new Map([...logs, ...(await this.read([lateTopic]))])
+      : logs
+    const logsOf = ({ hasPattern }: Group) => (hasPattern ? withLate : logs)
     if (run.isBroken) return
     checkProduced(topicName, this.#sent, logs, (kind, text) => run.broken(kind, text))
     for (const group of groups) {
       await this.mustCatchUp('stuck group', () => {
         group.restartMembers()
-        const why = group.oracle.whyBehind(logs)
+        const why = group.oracle.whyBehind(logsOf(group))
         return why && `${group.name}: ${why}; ${JSON.stringify(group.members.map(({ consumer }) => consumer.status))}`
       })
     }
@@ -105,7 +111,7 @@ export class Workload extends Programs {
     )
     const deadLetters = [...(await this.read([deadLetterTopic])).values()].flat()
     if (run.isBroken) return
-    for (const { oracle } of groups) oracle.check(logs, new Set(deadLetters.map(({ value }) => value)))
+    for (const group of groups) group.oracle.check(logsOf(group), new Set(deadLetters.map(({ value }) => value)))
     reader.check(logs)
   }
 
@@ -121,6 +127,24 @@ export class Workload extends Programs {
     this.#topics.push(wideTopic)
     await this.run.createTopic(wideTopic, partitions, {})
     await this.mustEnd('the backlog is written', writeWideTopic(this.network, partitions))
+  }
+
+  /** Its records are owed to each group with a pattern, once that is ready. */
+  async #addLateTopic(): Promise<void> {
+    const { run, groups } = this
+    await this.mustCatchUp('stuck group', () => {
+      for (const group of groups) group.restartMembers()
+      const waiting = groups.flatMap(({ members }) => members).find(({ isReady }) => !isReady)
+      return waiting === undefined ? null : `${waiting.process.name} is not ready`
+    })
+    for (const { oracle } of groups) oracle.partitionAdded(partitionName({ topic: lateTopic, partition: 0 }))
+    await run.createTopic(lateTopic, 1, {})
+    const process = new ClientProcess(this.network, 'latecomer', {})
+    const writing = process.kafka.topic(lateTopic, { codec: 'string' }).produce({ value: 'late' })
+    await this.mustEnd(
+      'the late topic is written',
+      writing.then(() => process.close(closeMs)),
+    )
   }
 
   async #beginTransactions(): Promise<void> {

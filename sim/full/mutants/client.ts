@@ -119,6 +119,36 @@ const mutants: readonly Omit<NodesMutant, 'seedsMax'>[] = [
     edits: [edit('groups/classic-member.ts', 'before; isAssigned(counts)', 'before; true')],
   },
   {
+    name: 'a postponed record counts as handled',
+    scenario: 'client-members',
+    kinds: ['commit passes a record', 'handled out of order'],
+    edits: [edit('consuming/dispatcher.ts', 'if (attempt.postponedMs === null)', 'if (true)')],
+  },
+  {
+    name: 'a consumer is ready before its start is fixed',
+    scenario: 'client-members',
+    kinds: ['missed after ready'],
+    edits: [
+      edit(
+        'consuming/consumer.ts',
+        'this.#needsStarts = settings.from',
+        'this.#ready.reach(); this.#needsStarts = settings.from',
+      ),
+    ],
+  },
+  {
+    name: 'a read has caught up when it has fetched its records',
+    scenario: 'client-members',
+    kinds: ['wrong read'],
+    edits: [edit('reading/reader.ts', 'cursor.taken.offset < stopAt', 'cursor.fetched.offset < stopAt')],
+  },
+  {
+    name: 'a pattern finds no later topic',
+    scenario: 'client-calm',
+    kinds: ['stuck group'],
+    edits: [edit('groups/subscription.ts', 'this.#patterns.length === 0 ? Number', 'true ? Number')],
+  },
+  {
     name: 'a member confirms its new assignment before its last commit',
     scenario: 'client-calm-848',
     kinds: ['handled twice'],

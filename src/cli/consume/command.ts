@@ -37,8 +37,7 @@ export function define(program: Command): void {
 }
 
 function isolationOption(): Option {
-  const about =
-    'isolation level: only committed records of transactions, or all (default: all; with --group: committed)'
+  const about = 'uncommitted also prints open and aborted transactions (default: committed)'
   const option = new Option('--isolation <LEVEL>', about).choices(['committed', 'uncommitted'])
   const choose = option.parseArg!
   // Also accept the spelling of other tools, such as `read_committed`.

@@ -13,6 +13,8 @@ export interface PrintOptions {
   readonly follow: boolean
   /** Whether to use the isolation level `read_committed`, which waits for open transactions. */
   readonly isCommitted?: boolean
+  /** How long to wait for one. By default, the client's `timeoutMs`. */
+  readonly transactionMsMax?: number | undefined
   readonly signal: AbortSignal
   /** Is also called without records while none arrive. */
   readonly print: Printer
@@ -41,14 +43,14 @@ export const silentReporter = ({ host }: Cluster): Reporter => new Reporter(host
 export async function printCursors(
   client: Cluster,
   cursors: readonly Cursor[],
-  { follow, isCommitted, signal, print }: PrintOptions,
+  { follow, isCommitted, transactionMsMax = client.settings.timeoutMs, signal, print }: PrintOptions,
   relocate: (cursor: Cursor, problem: Problem) => void | Promise<void>,
 ): Promise<void> {
   const open = new Set(cursors)
   const changed = new Set(cursors)
   let failure: TidelogError | null = null
   let wake = () => {}
-  const checkTransactions = transactionWatch(client.settings.timeoutMs)
+  const checkTransactions = transactionWatch(follow ? null : transactionMsMax)
   const fetcher = new Fetcher(client, silentReporter(client), isCommitted ? 'committed' : 'uncommitted', {
     onChange(cursor) {
       changed.add(cursor)
@@ -94,19 +96,26 @@ export async function printCursors(
   }
 }
 
-/** Returns a check for when there is nothing to print. It tells of a wait for an open transaction, and limits it. */
-function transactionWatch(waitMsMax: number): (cursors: ReadonlySet<Cursor>) => void {
+/**
+ * Returns a check for when there is nothing to print. It tells of a wait for an open transaction, and limits it once
+ * all other partitions are printed. Without a limit it tells only once, since a topic may have one open at all times.
+ */
+function transactionWatch(waitMsMax: number | null): (cursors: ReadonlySet<Cursor>) => void {
   let wait = { text: '', sinceMs: 0, isTold: false }
+  const isHeld = (cursor: Cursor) => cursor.hasHiddenRecords && cursor.fetched.offset >= (cursor.endOffset as number)
   return cursors => {
-    const held = cursors.values().find(cursor => cursor.awaitsTransaction)
+    const held = waitMsMax === null && wait.isTold ? undefined : cursors.values().find(isHeld)
     if (held === undefined) return
     const text = `a transaction is open at ${placeText({ ...held, offset: held.endOffset as number })}`
     if (text !== wait.text) wait = { text, sinceMs: performance.now(), isTold: false }
     const waitedMs = performance.now() - wait.sinceMs
-    if (waitedMs >= waitMsMax) throw new CliError(exitCodes.runtime, `${text}, so later records were not printed`)
+    if (waitMsMax !== null && waitedMs >= waitMsMax && cursors.values().every(isHeld)) {
+      const advice = 'To print them with those of open and aborted transactions, use --isolation uncommitted'
+      throw new CliError(exitCodes.runtime, `${text}, so later records were not printed. ${advice}`)
+    }
     if (waitedMs < quietMs || wait.isTold) return
     wait.isTold = true
-    note(`${text}; waiting up to ${waitMsMax / 1000} s for its end`)
+    note(`${text}; waiting ${waitMsMax === null ? '' : `up to ${waitMsMax / 1000} s `}for its end`)
   }
 }
 

@@ -25,9 +25,11 @@ export async function readPartitions(
 ): Promise<void> {
   const client = clusterAt(cluster.addresses)
   const reporter = silentReporter(client)
-  const ranges = await cluster.ranges(topic, options.isCommitted)
+  // The end is where an open transaction begins, but an offset or a time may be after that.
+  const isStable = options.isCommitted === true && (options.from.at === 'end' || options.from.at === 'last')
+  const ranges = await cluster.ranges(topic, isStable)
   const starts = await offsetsOf(cluster, topic, ranges, options.from)
-  const ends = options.isCommitted && !options.isSample && !options.follow ? await cluster.ranges(topic) : ranges
+  const ends = isStable && !options.isSample && !options.follow ? await cluster.ranges(topic) : ranges
   const cursors = topic.partitions.map(({ partition }) => {
     const cursor = new Cursor(reporter, topic.name, partition, starts.get(partition)!)
     if (!options.follow) cursor.stopAt = ends.get(partition)!.end

@@ -29,30 +29,34 @@ interface ConsumeFlags extends BrokerFlags {
   readonly integerKeys?: boolean
 }
 
+/** How long a plain look at a topic waits for an open transaction. */
+const briefWaitMs = 5000
+
 export async function consume(name: string, flags: ConsumeFlags): Promise<void> {
   refuseContradictions(flags)
   await using decoder = new RecordDecoder(parseBrokers(flags.brokers))
   const print = printerOf(flags, decoder)
   const signal = interrupted()
   const { group, follow = false } = flags
+  const isCommitted = flags.isolation !== 'uncommitted'
   await withCluster(flags.brokers, async cluster => {
     const topic = await cluster.topic(name)
     await attempt(`consume ${name}`, async () => {
       if (group === undefined) {
         const { readPartitions } = await import('./partition-reader.ts')
         const from = flags.offset ?? { at: 'beginning' }
-        const isCommitted = flags.isolation === 'committed'
+        const transactionMsMax = flags.isolation === undefined ? briefWaitMs : undefined
         return await readPartitions(cluster, chosen(topic, flags.partition), {
           from,
           follow,
           isCommitted,
+          transactionMsMax,
           signal,
           print,
         })
       }
       const { readAsMember } = await import('./group-reader.ts')
       const fallback = flags.offset?.at === 'end' ? 'latest' : 'earliest'
-      const isCommitted = flags.isolation !== 'uncommitted'
       return await readAsMember(cluster, topic, { group, fallback, follow, isCommitted, signal, print })
     })
   })

@@ -7,6 +7,7 @@ import { errorText } from './error-text.ts'
 type Headers = Readonly<Record<string, string | Uint8Array | null>>
 
 interface Registered {
+  readonly metrics?: object
   readonly context?: {
     active(): unknown
     with<T>(context: unknown, task: () => T): T
@@ -32,7 +33,7 @@ interface Span {
 }
 
 const registry = Symbol.for('opentelemetry.js.api.1')
-const registered = () => (globalThis as { [registry]?: Registered })[registry]
+export const registered = () => (globalThis as { [registry]?: Registered })[registry]
 
 const setter = {
   set: (carrier: Record<string, string>, name: string, value: string) => Reflect.set(carrier, name, value),

@@ -50,7 +50,7 @@ export class Processors {
   async #handle(
     process: ClientProcess,
     records: readonly ConsumedRecord<string>[],
-    { attempt, tx }: Attempt & Transactional,
+    { attempt, tx, postpone }: Attempt & Transactional,
   ): Promise<void> {
     const { prng, kafka } = process
     const values = records.map(({ value }) => value ?? '')
@@ -78,5 +78,6 @@ export class Processors {
       noteFailure()
       throw handlerFailure
     }
+    if (prng.chance(0.02)) postpone(100 * prng.float())
   }
 }

@@ -327,6 +327,11 @@ export interface Attempt {
   readonly attempt: number
   /** Aborts at `timeoutMs`, when the partition is lost, and when `graceMs` has run out. */
   readonly signal: AbortSignal
+  /**
+   * Call this and return. The record or batch then runs again after the delay, and uses no attempt. Only the records
+   * that are ordered behind it wait. A copy of the record lacks this function, so that a record can be cloned.
+   */
+  postpone(delayMs: number): void
 }
 
 export interface Delivery<Value = unknown, Key = string> extends ConsumedRecord<Value, Key>, Attempt {}

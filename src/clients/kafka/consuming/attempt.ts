@@ -1,7 +1,9 @@
 /** One attempt at a task: decodes its records, and calls the program's handler in their trace. */
-import type { Timer } from '../../../io/clock.ts'
+import type { Clock, Timer } from '../../../io/clock.ts'
+import { durationMs, usageError } from '../../shared/arguments.ts'
 import { isTracing, runInSpan, runInTrace } from '../../shared/tracing.ts'
 import type { BatchHandler, Delivery, Handler, RecordPlace, Transaction } from '../api/types.ts'
+import { attributesOf, currentMetrics } from '../core/metrics.ts'
 import type { AnyRecord } from '../core/topic-format.ts'
 import { mapInOrder } from '../core/waits.ts'
 import type { ConsumeSettings } from './options.ts'
@@ -9,9 +11,16 @@ import type { PartitionWork, Task } from './partition-work.ts'
 
 export type AnyHandler = Handler<unknown, unknown> | BatchHandler<unknown, unknown>
 
+export interface CallDeps {
+  readonly handler: AnyHandler
+  readonly settings: ConsumeSettings
+  readonly clock: Clock
+}
+
 export class RunningAttempt {
   readonly work: PartitionWork
   readonly task: Task
+  slot = -1
   timer: Timer | null = null
   /** False until the handler is called. An error before that comes from a codec or the schema. */
   isDecoded = false
@@ -20,6 +29,8 @@ export class RunningAttempt {
   isOutputAtFault = false
   /** It has outlasted its transaction. */
   isOverdue = false
+  /** The delay that the handler has asked for. */
+  postponedMs: number | null = null
   tx: Transaction | undefined
   /** What the handler has returned, and when it was called, in monotonic time. */
   result: unknown
@@ -43,63 +54,73 @@ export class RunningAttempt {
     return this.#controller.signal
   }
 
+  get postpone(): (delayMs: number) => void {
+    return delayMs => {
+      if (this.isOver && !this.signal.aborted) throw usageError('Call postpone() before the handler returns.')
+      this.postponedMs = durationMs('The delay of postpone()', delayMs)
+    }
+  }
+
   abort(reason: unknown): void {
     this.#controller ??= new AbortController()
     this.#controller.abort(reason)
   }
 
   /** Returns what the handler does, or a promise for it. */
-  run(handler: AnyHandler, settings: ConsumeSettings, tx?: Transaction): unknown {
+  run(deps: CallDeps, tx?: Transaction): unknown {
     this.tx = tx
-    const { work, task } = this
-    const { format, cursor } = work
+    const { format, cursor } = this.work
     const decoded: AnyRecord[] = []
-    const call = () => this.#call(handler, settings, decoded)
-    // A batch ends before a record that cannot be decoded, which then fails alone.
-    const onFailure = (error: unknown) => {
-      if (!this.isOver) work.cut(task, Math.max(decoded.length, 1))
-      if (decoded.length === 0) throw error
-      return call()
-    }
     try {
-      const decoding = mapInOrder(task.records, record => format.decode(record, cursor.partition), decoded)
-      if (decoding instanceof Promise) return decoding.then(call, onFailure)
+      const decoding = mapInOrder(this.task.records, record => format.decode(record, cursor.partition), decoded)
+      if (decoding instanceof Promise) {
+        return decoding.then(
+          () => this.#observe(deps, decoded),
+          error => this.#onUndecodable(deps, decoded, error),
+        )
+      }
     } catch (error) {
-      return onFailure(error)
+      return this.#onUndecodable(deps, decoded, error)
     }
-    return call()
+    return this.#observe(deps, decoded)
   }
 
-  #call(handler: AnyHandler, { size, group }: ConsumeSettings, records: readonly AnyRecord[]): unknown {
+  /** A batch ends before a record that cannot be decoded, which then fails alone. */
+  #onUndecodable(deps: CallDeps, decoded: readonly AnyRecord[], error: unknown): unknown {
+    if (!this.isOver) this.work.cut(this.task, Math.max(decoded.length, 1))
+    if (decoded.length === 0) throw error
+    return this.#observe(deps, decoded)
+  }
+
+  /** Calls the handler, with a span and metrics if the program collects those. */
+  #observe(deps: CallDeps, records: readonly AnyRecord[]): unknown {
     if (this.isOver) return undefined
     this.isDecoded = true
-    const first = records[0] as AnyRecord
-    const { topic, partition, offset, headers } = first
-    const call = () => {
-      if (size === null) return (handler as Handler<unknown, unknown>)(new DeliveredRecord(first, this))
-      const batch = {
-        topic,
-        partition,
-        attempt: this.task.attempts,
-        signal: this.signal,
-        ...(this.tx && { tx: this.tx }),
-      }
-      return (handler as BatchHandler<unknown, unknown>)(records, batch)
-    }
-    if (!isTracing()) return call()
+    const metrics = currentMetrics()
+    if (metrics === null && !isTracing()) return this.#call(deps, records)
+    const { size, group } = deps.settings
+    const { topic, offset, headers } = records[0] as AnyRecord
+    const common = attributesOf('process', this.place, group)
+    const call = () => this.#call(deps, records)
+    const measured = metrics === null ? call : () => metrics.process(deps.clock, common, records.length, call)
+    if (!isTracing()) return measured()
     const attributes = {
-      'messaging.system': 'kafka',
-      'messaging.operation.name': 'process',
-      'messaging.operation.type': 'process',
-      'messaging.destination.name': topic,
-      'messaging.destination.partition.id': String(partition),
-      'messaging.consumer.group.name': group,
+      ...common,
       ...(size === null ? { 'messaging.kafka.offset': offset } : { 'messaging.batch.message_count': records.length }),
     }
     // The records of a batch belong to many traces, so its span has no parent.
     const texts = size === null ? headers.map(([name, value]) => [name, value?.toString() ?? null]) : []
-    const inSpan = () => runInSpan(`process ${topic}`, { kind: 4, attributes }, async () => call())
+    const inSpan = () => runInSpan(`process ${topic}`, { kind: 4, attributes }, async () => measured())
     return runInTrace({ headers: Object.fromEntries(texts) }, inSpan)
+  }
+
+  #call({ handler, settings }: CallDeps, records: readonly AnyRecord[]): unknown {
+    const first = records[0] as AnyRecord
+    if (settings.size === null) return (handler as Handler<unknown, unknown>)(new DeliveredRecord(first, this))
+    const { topic, partition } = first
+    const { signal, postpone, tx } = this
+    const batch = { topic, partition, attempt: this.task.attempts, signal, postpone, ...(tx && { tx }) }
+    return (handler as BatchHandler<unknown, unknown>)(records, batch)
   }
 }
 
@@ -114,14 +135,12 @@ class DeliveredRecord implements Delivery<unknown, unknown> {
   readonly attempt: number
   declare readonly signal: AbortSignal
   declare readonly tx?: Transaction
+  declare readonly __defineGetter__: (name: string, getter: () => unknown) => void
   readonly #running: RunningAttempt
 
   /** Each record has this getter as its own property, so that `{ ...record }` copies the signal. */
-  static readonly #signal = {
-    enumerable: true,
-    get(this: DeliveredRecord) {
-      return this.#running.signal
-    },
+  static readonly #signal = function (this: DeliveredRecord) {
+    return this.#running.signal
   }
 
   constructor(record: AnyRecord, running: RunningAttempt) {
@@ -134,7 +153,13 @@ class DeliveredRecord implements Delivery<unknown, unknown> {
     this.headers = record.headers
     this.attempt = running.task.attempts
     this.#running = running
-    Object.defineProperty(this, 'signal', DeliveredRecord.#signal)
+    // It takes half the time of `Object.defineProperty`.
+    this.__defineGetter__('signal', DeliveredRecord.#signal)
     if (running.tx !== undefined) this.tx = running.tx
+  }
+
+  /** Not its own property, because `structuredClone` and `postMessage` refuse a function. */
+  get postpone(): (delayMs: number) => void {
+    return this.#running.postpone
   }
 }

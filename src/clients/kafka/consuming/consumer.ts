@@ -15,6 +15,7 @@ import type { Consumer, ConsumerStatus, TopicPartition } from '../api/types.ts'
 import { Coordinator } from '../connections/coordinator.ts'
 import { checkedPosition } from '../core/arguments.ts'
 import { isPassing, messageOf, type Reporter, retrying } from '../core/failures.ts'
+import { LagGauge } from '../core/metrics.ts'
 import { Milestone } from '../core/milestone.ts'
 import { pause, unlessAborted, within } from '../core/waits.ts'
 import { ClassicMember } from '../groups/classic-member.ts'
@@ -49,6 +50,7 @@ export class GroupConsumer implements Consumer {
   readonly #member: GroupMember
   readonly #fetcher: Fetcher
   readonly #lateHandlers: LateHandlers
+  readonly #lag: LagGauge
   /** The three moments of a stop: it begins, the handlers' time is over, and all time is over. */
   readonly #stopping = new AbortController()
   readonly #graceOver = new AbortController()
@@ -88,7 +90,10 @@ export class GroupConsumer implements Consumer {
         this.#assignment?.onChange(cursor)
         this.#checkReady()
       },
-      onMetadata: (topic, metadata) => this.#assignment?.onMetadata(topic, metadata),
+      onMetadata: (topic, metadata) => {
+        this.#assignment?.onMetadata(topic, metadata)
+        this.#lag.attach()
+      },
       onError: error => isPassing(error) || this.#fail(error),
     })
     const limitMs = Math.min(
@@ -96,6 +101,7 @@ export class GroupConsumer implements Consumer {
       settings.transactional ? openMsMax(cluster.settings) : forEver,
     )
     this.#lateHandlers = new LateHandlers({ reporter, order: settings.order, limitMs, stopping: this.#stopping.signal })
+    this.#lag = new LagGauge(group, () => this.status.partitions)
     this.#needsStarts = settings.from === 'latest'
     const release = cluster.host.keepAlive()
     const unsubscribe = signal && onAbort(signal, () => void this.stop())
@@ -175,6 +181,7 @@ export class GroupConsumer implements Consumer {
     }
     this.#fetcher.close()
     this.#lateHandlers.close()
+    this.#lag.detach()
     // If this fails, the group waits for the session to end.
     await within(this.#clock, leaveMs, [this.#cutOff.signal], signal => this.#member.leave(signal)).catch(() => {})
     this.#coordinator.close()

@@ -5,11 +5,12 @@ import type { KafkaRecord } from '../../../wire/records.ts'
 import { errorText } from '../../shared/error-text.ts'
 import { isInvalidRecordError, KafkaError } from '../api/errors.ts'
 import type { Transaction } from '../api/types.ts'
+import { Bag } from '../core/bag.ts'
 import { messageOf, placeText, type Reporter } from '../core/failures.ts'
 import type { EncodedRecord } from '../core/topic-format.ts'
 import { coalesced, isThenable, pause, sliceMs, within } from '../core/waits.ts'
 import type { OpenTransaction } from '../transactions/transaction.ts'
-import { type AnyHandler, RunningAttempt } from './attempt.ts'
+import { type AnyHandler, type CallDeps, RunningAttempt } from './attempt.ts'
 import type { ExactlyOnce } from './exactly-once.ts'
 import type { LateHandlers } from './late-handlers.ts'
 import type { ConsumeSettings } from './options.ts'
@@ -39,14 +40,17 @@ export interface DispatcherDeps {
 const backoffLimitsMs = { first: 100, max: 30_000 }
 /** The names that Kafka gives to the headers of a share group's dead letters. */
 const letterPrefix = '__dlq.errors.'
+/** Aborts the transaction of a postponed task. */
+const postponement = new TidelogError('CANCELLED', 'The handler has postponed its record.')
 
 export class Dispatcher {
   readonly #deps: DispatcherDeps
+  readonly #callDeps: CallDeps
   /** The partitions that may have a task to run, in turn. */
   readonly #line: PartitionWork[] = []
-  readonly #handling = new Set<RunningAttempt>()
+  readonly #handling = new Bag<RunningAttempt>()
   /** The attempts to write a dead letter. They take no slot from the handlers. */
-  readonly #writing = new Set<RunningAttempt>()
+  readonly #writing = new Bag<RunningAttempt>()
   /** The tasks that wait for a late handler. */
   readonly #held: { readonly work: PartitionWork; readonly task: Task }[] = []
   readonly #continueSoon: () => void
@@ -57,6 +61,7 @@ export class Dispatcher {
   constructor(deps: DispatcherDeps) {
     const { host } = deps.reporter
     this.#deps = deps
+    this.#callDeps = { handler: deps.handler, settings: deps.settings, clock: host.clock }
     this.#continueSoon = coalesced(host, () => {
       if (!deps.mayStart()) return
       this.#sliceEndMs = host.clock.monotonicMs() + sliceMs
@@ -174,6 +179,7 @@ export class Dispatcher {
         await this.#runHandler(attempt, expose(transaction))
         // The time of the transaction itself is not the handler's.
         attempt.timer?.cancel()
+        if (attempt.postponedMs !== null) throw postponement
       }
       const result = exactlyOnce === null ? this.#runHandler(attempt) : exactlyOnce.runAttempt(attempt, inTransaction)
       if (!isThenable(result)) this.#onSuccess(attempt)
@@ -188,7 +194,7 @@ export class Dispatcher {
   }
 
   #runHandler(attempt: RunningAttempt, tx?: Transaction): unknown {
-    const { reporter, settings, handler } = this.#deps
+    const { reporter, settings } = this.#deps
     if (settings.timeoutMs !== null) {
       attempt.timer = reporter.host.clock.setTimer(settings.timeoutMs, () => {
         const { place } = attempt
@@ -198,14 +204,15 @@ export class Dispatcher {
         this.#onFailure(attempt, error)
       })
     }
-    attempt.result = attempt.run(handler, settings, tx)
+    attempt.result = attempt.run(this.#callDeps, tx)
     return attempt.result
   }
 
   #onRejection(attempt: RunningAttempt, error: unknown): void {
     // A transaction that fails does not wait for its handler.
     if (attempt.tx !== undefined && !attempt.isOver && !attempt.isOverdue) this.#deps.lateHandlers.add(attempt)
-    if (attempt.isOutputAtFault) this.#onWriteFailure(attempt, error as TidelogError)
+    if (error === postponement) this.#onSuccess(attempt)
+    else if (attempt.isOutputAtFault) this.#onWriteFailure(attempt, error as TidelogError)
     else this.#onFailure(attempt, error)
   }
 
@@ -221,8 +228,14 @@ export class Dispatcher {
   }
 
   #onSuccess(attempt: RunningAttempt): void {
-    if (this.#end(attempt)) this.#finish(attempt)
-    else if (this.#deps.exactlyOnce !== null) this.#deps.onProgress()
+    if (!this.#end(attempt)) {
+      if (this.#deps.exactlyOnce !== null) this.#deps.onProgress()
+    } else if (attempt.postponedMs === null) this.#finish(attempt)
+    else {
+      attempt.task.attempts--
+      attempt.task.wasPostponed = true
+      this.#backOff(attempt, attempt.postponedMs)
+    }
     this.dispatch()
   }
 

@@ -12,6 +12,9 @@ import type { TopicFormat } from '../core/topic-format.ts'
 import type { Cursor, EpochOffset } from '../reading/cursor.ts'
 import type { ConsumeSettings } from './options.ts'
 
+/** How far a partition may get ahead of a postponed record. */
+const aheadMax = 10_000
+
 /** One record, or one batch for `consumeBatches`. */
 export class Task implements EpochOffset {
   records: readonly KafkaRecord[]
@@ -23,7 +26,8 @@ export class Task implements EpochOffset {
   successor: Task | null = null
   attempts = 0
   failingSinceMs: number | null = null
-  /** Set from a failed attempt until the next one is due. */
+  wasPostponed = false
+  /** Set from a failed or postponed attempt until the next one is due. */
   backoff: Timer | null = null
   /** The error for which the record is to become a dead letter. */
   dead: { readonly error: unknown } | null = null
@@ -63,6 +67,7 @@ export class PartitionWork {
   readonly #size: number
   readonly #windowMax: number
   #window: Task[] = []
+  #unfinished = 0
   /** Tasks of the window that may run: retries, and those whose key has become free. */
   #ready: Task[] = []
   readonly #lastOfKey = new Map<string, Task>()
@@ -118,10 +123,11 @@ export class PartitionWork {
     // Handlers from before a seek end first, or a key could run twice at once.
     if (this.#window.length === 0 && this.running > 0) return null
     let task = this.#ready.shift() ?? null
-    while (task === null && this.#window.length < this.#windowMax) {
+    while (task === null && this.#hasRoom) {
       const added = this.#newTask()
       if (added === null) return null
       this.#window.push(added)
+      this.#unfinished++
       const predecessor = added.key === null ? undefined : this.#lastOfKey.get(added.key)
       if (added.key !== null) this.#lastOfKey.set(added.key, added)
       if (predecessor === undefined) task = added
@@ -152,6 +158,7 @@ export class PartitionWork {
   finish(task: Task): void {
     task.isDone = true
     task.records = []
+    this.#unfinished--
     if (task.successor !== null) this.#ready.push(task.successor)
     else if (task.key !== null) this.#lastOfKey.delete(task.key)
     while (this.#window[0]?.isDone) this.#window.shift()
@@ -178,6 +185,7 @@ export class PartitionWork {
     this.cancelBackoffs()
     for (const task of this.#window) task.isDone = true
     this.#window = []
+    this.#unfinished = 0
     this.#ready = []
     this.#lastOfKey.clear()
     this.#records = []
@@ -189,6 +197,13 @@ export class PartitionWork {
 
   cancelBackoffs(): void {
     for (const { backoff } of this.#window) backoff?.cancel()
+  }
+
+  /** A postponement is no fault, so other keys go on for longer. Finished tasks hold no records. */
+  get #hasRoom(): boolean {
+    const window = this.#window
+    if (window.length < this.#windowMax) return true
+    return (window[0] as Task).wasPostponed && this.#unfinished < this.#windowMax && window.length < aheadMax
   }
 
   #gapAt(): number {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { apis } from '../../../wire/api-keys.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
-import { append, committed, cutOff, deleteTopic, member, range } from '../testing/consumers.ts'
+import { append, collect, committed, cutOff, deleteTopic, member, range } from '../testing/consumers.ts'
 import { type Rig, rigged } from '../testing/rig.ts'
 
 const one = { topics: { t: 1 } }
@@ -12,13 +12,11 @@ const one = { topics: { t: 1 } }
 const failOver = (rig: Rig) =>
   rig.network.on(apis.metadata, async ({ forward }) => ({ ...(await forward()), clusterId: 'west' }))
 
-/** As Kafka before 4.2. */
-const takeOnlyNames = (rig: Rig) =>
+/** As Kafka before 4.2 for commits, and before 3.1 for fetches. */
+const takeOnlyNames = (rig: Rig, { key }: { readonly key: number } = apis.offsetCommit) =>
   rig.network.on(apis.apiVersions, async ({ forward }) => {
     const response = await forward()
-    const apiKeys = response.apiKeys.map(api =>
-      api.apiKey === apis.offsetCommit.key ? { ...api, maxVersion: 9 } : api,
-    )
+    const apiKeys = response.apiKeys.map(api => (api.apiKey === key ? { ...api, maxVersion: 9 } : api))
     return { ...response, apiKeys }
   })
 
@@ -52,9 +50,54 @@ describe('an address that fails over to a copy', () => {
       await rig.sleep(2000)
       failOver(rig)
       const partitions = [{ partitionIndex: 0, errorCode: kafkaErrors.OFFSET_OUT_OF_RANGE, highWatermark: 4 }]
-      await rig.network.once(apis.fetch, () => ({ responses: [{ topic: 't', partitions }] }) as never)
+      await rig.network.once(apis.fetch, ({ body }) => ({ responses: [{ ...body.topics[0], partitions }] }) as never)
       await rig.sleep(5000)
       assert.deepEqual(handled, range(0, 5))
+    }),
+  )
+})
+
+describe('a slow read throws, and gives no record of the other topic,', () => {
+  /** The records are large, so that the loop holds up the fetching. */
+  async function fillWith(rig: Rig, name: string) {
+    for (const _ of range(0, 40)) await append(rig, [{ value: `"${name}"`.padEnd(100_000) }])
+  }
+
+  async function check(rig: Rig, change: () => unknown) {
+    await fillWith(rig, 'old')
+    const reading = rig
+      .connect({ onError() {} })
+      .topic('t')
+      .read()
+    await reading.next()
+    await rig.sleep(1000)
+    await change()
+    const values = new Set<unknown>()
+    const rest = collect(reading, ({ value }) => values.add(value))
+    await assert.rejects(rest, { code: 'OUT_OF_RANGE', message: /created again, or .* another cluster/ })
+    assert.deepEqual([...values], ['old'])
+  }
+
+  const replace = async (rig: Rig) => {
+    await deleteTopic(rig)
+    await rig.createTopic('t')
+    await fillWith(rig, 'new')
+  }
+
+  it(
+    'if the topic is created again between two fetches',
+    rigged(one, rig => check(rig, () => replace(rig))),
+  )
+
+  it(
+    'if its address fails over between two fetches, also on a broker that fetches by name',
+    rigged(one, async rig => {
+      takeOnlyNames(rig, apis.fetch)
+      await check(rig, async () => {
+        rig.network.cut()
+        failOver(rig)
+        await replace(rig)
+      })
     }),
   )
 })

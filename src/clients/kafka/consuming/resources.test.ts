@@ -103,7 +103,7 @@ it(
         },
         records: ropeOf(answered.get(partition) ?? Buffer.alloc(0)),
       }))
-      return { errorCode: 0, responses: [{ topic: 't', partitions }] }
+      return { errorCode: 0, responses: [{ ...body.topics[0], partitions }] }
     })
     const heldBytes = async () => (await heapOf(rig)) + process.memoryUsage().arrayBuffers
     const before = await heldBytes()

@@ -15,6 +15,7 @@ import { type Cluster, isNewTopic, metadataAgeMsMax, type TopicMetadata } from '
 import { MetadataRefresher } from '../connections/metadata-refresher.ts'
 import { Bag } from '../core/bag.ts'
 import { closedError, Failures, isPassing, messageOf, type Reporter, timedOut } from '../core/failures.ts'
+import { currentMetrics } from '../core/metrics.ts'
 import type { EncodedRecord } from '../core/topic-format.ts'
 import { Alarm, coalesced } from '../core/waits.ts'
 import { Call, type Destination, type Entry, entryOf, memoryOf } from './call.ts'
@@ -113,26 +114,28 @@ export class Producer {
     { timeoutMs = this.#cluster.settings.timeoutMs, signal }: ProduceOptions,
     pick: (places: Appended[]) => Result,
   ): Promise<Result> {
-    return new Promise((resolve, reject) => {
-      if (count === 0) return resolve(pick([]))
-      const nowMs = this.#cluster.host.clock.monotonicMs()
-      const onEnd = (ended: Call, result: Appended[] | ProduceError) => {
-        unsubscribe?.()
-        this.#end(ended)
-        if (Array.isArray(result)) resolve(pick(result))
-        else reject(result)
-      }
-      const call = new Call(destination, count, [nowMs, nowMs + timeoutMs], onEnd)
-      const abort = () => {
-        call.cancelled ??= new TidelogError('CANCELLED', 'The signal aborted the call.', signal?.reason)
-        this.#sweepSoon()
-      }
-      const unsubscribe = signal && onAbort(signal, abort)
-      if (signal?.aborted) abort()
-      if (this.#isClosed) call.cancelled = closedError()
-      if (call.cancelled !== null) this.#dropRest(call)
-      else this.#begin(call, encode)
-    })
+    const send = () =>
+      new Promise<Result>((resolve, reject) => {
+        if (count === 0) return resolve(pick([]))
+        const nowMs = this.#cluster.host.clock.monotonicMs()
+        const onEnd = (ended: Call, result: Appended[] | ProduceError) => {
+          unsubscribe?.()
+          this.#end(ended)
+          if (Array.isArray(result)) resolve(pick(result))
+          else reject(result)
+        }
+        const call = new Call(destination, count, [nowMs, nowMs + timeoutMs], onEnd)
+        const abort = () => {
+          call.cancelled ??= new TidelogError('CANCELLED', 'The signal aborted the call.', signal?.reason)
+          this.#sweepSoon()
+        }
+        const unsubscribe = signal && onAbort(signal, abort)
+        if (signal?.aborted) abort()
+        if (this.#isClosed) call.cancelled = closedError()
+        if (call.cancelled !== null) this.#dropRest(call)
+        else this.#begin(call, encode)
+      })
+    return currentMetrics()?.send(this.#cluster.host.clock, destination.name, count, send) ?? send()
   }
 
   get isIdle(): boolean {

@@ -43,6 +43,8 @@ export class Cursor {
   checkedEpoch = -1
   /** The partition's end at the last response. */
   endOffset: number | null = null
+  /** Whether an open transaction hid records from the last response. */
+  hasHiddenRecords = false
   /** Fetching ends here. With `'end'`, the partition's end is still to be looked up. */
   stopAt: number | 'end' = Number.POSITIVE_INFINITY
   problem: Problem | null = null

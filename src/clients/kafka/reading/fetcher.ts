@@ -3,6 +3,7 @@
  * flight. A cursor that waits for records rests in its broker's session, and costs nothing until something makes it due.
  */
 import type { TidelogError } from '../../../base/errors.ts'
+import { noTopicId, type TopicId } from '../../../base/ids.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
 import type { Body } from '../../../wire/messages/schema.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
@@ -18,7 +19,7 @@ import {
   type TopicMetadata,
 } from '../connections/cluster.ts'
 import { MetadataRefresher } from '../connections/metadata-refresher.ts'
-import { requests } from '../connections/requests.ts'
+import type { requests } from '../connections/requests.ts'
 import { Failures, isPassing, type Reporter } from '../core/failures.ts'
 import { Alarm, coalesced } from '../core/waits.ts'
 import { Budget } from './budget.ts'
@@ -283,7 +284,7 @@ export class Fetcher {
       const list = needsLookup(cursor) ? plan.lookups : plan.checks
       list.push({ topic, cursor, leaderEpoch })
     } else if (mayAsk && cursor.bufferedBytes < this.#budget.cursorBytes && !cursor.isParked && !session.isBusy) {
-      session.put(cursor, leaderEpoch, this.#partitionBytes)
+      session.put(cursor, (known.metadata.topicId ?? noTopicId) as TopicId, leaderEpoch, this.#partitionBytes)
       return session
     }
     session.leftOutMs = Math.max(session.leftOutMs, cursor.activeMs)
@@ -333,13 +334,20 @@ export class Fetcher {
     // A cursor that was left out cannot be fetched before this fetch ends. The more recently it moved, the sooner that is.
     const maxWaitMs = Math.round(Math.min(Math.max((beganMs - session.leftOutMs) / 2, waitMs.min), waitMs.max))
     const maxBytes = this.#budget.responseBytes(this.#sessions.size)
-    const { asked, fields } = session.nextRequest()
+    const { asked, request, fields } = session.nextRequest()
     const rackId = this.#cluster.settings.rack ?? ''
     const body = { maxWaitMs, minBytes: 1, maxBytes, isolationLevel: this.#isolationLevel, rackId, ...fields }
     const connection = this.#pool.to(session.broker)
     session.isBusy = true
     const response = await connection
-      .request(requests.fetch, body, this.#cluster.settings.requestTimeoutMs + maxWaitMs)
+      .request(request, body, this.#cluster.settings.requestTimeoutMs + maxWaitMs)
+      .then(async response => {
+        // A new connection may lead to another cluster. If the response has only names, metadata must tell first.
+        const isNew = session.connection !== null && session.connection !== connection
+        if (isNew && response.responses.some(({ topic }) => topic !== '')) await this.refresh()
+        session.connection = connection
+        return response
+      })
       .catch((error: KafkaError) => error)
     session.retryAtMs = connection.throttledUntilMs
     if (response instanceof Error) this.#onFailure(session, response, beganMs)
@@ -367,8 +375,9 @@ export class Fetcher {
     const parts = new Map<Member, Part | undefined>(asked.map(member => [member, undefined]))
     let first: Part | undefined
     let bytes = 0
-    for (const { topic, partitions } of response.responses) {
-      for (const part of partitions) {
+    for (const entry of response.responses) {
+      const topic = session.topicOf(entry)
+      for (const part of entry.partitions) {
         const member = session.memberAt({ topic, partition: part.partitionIndex })
         if (member !== undefined) parts.set(member, part)
         if (part.records?.length) first ??= part
@@ -403,6 +412,8 @@ export class Fetcher {
     // Only the leader knows the range for sure.
     if (part?.errorCode === kafkaErrors.OFFSET_OUT_OF_RANGE && cursor.replica === null)
       return this.#onOutOfRange(cursor)
+    if (part?.errorCode === kafkaErrors.UNKNOWN_TOPIC_ID)
+      return readError(cursor, { errorCode: kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION })
     if (part?.errorCode !== 0) return readError(cursor, part)
     const { records, highWatermark, lastStableOffset, abortedTransactions, preferredReadReplica } = part
     if (!records?.length && preferredReadReplica >= 0) {
@@ -413,6 +424,7 @@ export class Fetcher {
     }
     const endOffset = this.#isolationLevel === 1 && lastStableOffset >= 0 ? lastStableOffset : highWatermark
     if (endOffset >= 0) cursor.endOffset = endOffset
+    cursor.hasHiddenRecords = endOffset < highWatermark
     cursor.isAtEarliest = false
     if (!records?.length) return null
     const bytes = this.#budget.mayPin(records.length, arrival.bytes) ? records : copyOf(records)
@@ -470,7 +482,7 @@ export class Fetcher {
       if (now != null && before?.epoch !== now.epoch) cursor.failures.retryAtMs = 0
       if (!isNewTopic(former, result) || cursor.start !== null) continue
       cursor.version++
-      cursor.setOutOfRange('the topic was deleted and created again', 'new topic')
+      cursor.setOutOfRange('the topic was created again, or its address leads to another cluster', 'new topic')
       this.#owner.onChange(cursor)
     }
     const listed = new Set(this.#cluster.brokers.values().map(({ key }) => key))

@@ -10,24 +10,33 @@ import { type Rig, rigged } from '../testing/rig.ts'
 
 const one = { topics: { t: 1 } }
 
-const responseWith = (part: object) => ({
-  responses: [
-    { topic: 't', partitions: [{ partitionIndex: 0, errorCode: 0, highWatermark: -1, records: ropeOf(), ...part }] },
-  ],
+const partWith = (fields: object) => ({
+  partitionIndex: 0,
+  errorCode: 0,
+  highWatermark: -1,
+  records: ropeOf(),
+  ...fields,
 })
+type Served = ReturnType<typeof partWith> | 'cut' | undefined
+
+const serveFetches = (rig: Rig, serve: (offset: number, node: number) => Served) =>
+  rig.network.on(apis.fetch, ({ node, body: { topics } }) => {
+    const part = serve(topics[0]!.partitions[0]!.fetchOffset, node)
+    return typeof part === 'object' ? { responses: [{ ...topics[0], partitions: [part] }] } : part
+  })
 
 /** The record at this offset of a log that has ten. */
 function recordAt(baseOffset: number, leaderEpoch = 0) {
   const batch = buildBatch([{ value: `${baseOffset}` }], { baseOffset })
   batch.writeInt32BE(leaderEpoch, 12)
-  return responseWith({ highWatermark: 10, records: baseOffset < 10 ? ropeOf(batch) : ropeOf() })
+  return partWith({ highWatermark: 10, records: baseOffset < 10 ? ropeOf(batch) : ropeOf() })
 }
 
 it(
   'a log whose batches have higher epochs than its partition is read at full speed',
   rigged(one, async rig => {
     await append(rig, range(0, 10))
-    rig.network.on(apis.fetch, ({ body }) => recordAt(body.topics[0]!.partitions[0]!.fetchOffset, 20))
+    serveFetches(rig, offset => recordAt(offset, 20))
     assert.deepEqual([await read(rig), rig.warnings], [range(0, 10), []])
     assert.ok(rig.nowMs < 500, `it took ${rig.nowMs} ms`)
   }),
@@ -37,15 +46,11 @@ describe('a leader that names a replica to read from', () => {
   const two = { ...one, nodes: 2 }
 
   /** Node 1 leads, and refers to node 2 while `refers` says so. Node 2 answers with `serve`. */
-  async function refer(
-    rig: Rig,
-    refers: () => boolean,
-    serve: (offset: number) => ReturnType<typeof recordAt> | 'cut',
-  ) {
+  async function refer(rig: Rig, refers: () => boolean, serve: (offset: number) => Served) {
     await append(rig, range(0, 10))
-    rig.network.on(apis.fetch, ({ node, body }) => {
-      if (node === 2) return serve(body.topics[0]!.partitions[0]!.fetchOffset)
-      return refers() ? responseWith({ preferredReadReplica: 2 }) : undefined
+    serveFetches(rig, (offset, node) => {
+      if (node === 2) return serve(offset)
+      return refers() ? partWith({ preferredReadReplica: 2 }) : undefined
     })
   }
   const nodesOf = (rig: Rig) => rig.network.sent(apis.fetch).map(({ node }) => node)
@@ -72,8 +77,8 @@ describe('a leader that names a replica to read from', () => {
 
   const failures = {
     'closes the connection': 'cut',
-    'no longer follows': responseWith({ errorCode: kafkaErrors.NOT_LEADER_OR_FOLLOWER }),
-    'lacks the offset': responseWith({ errorCode: kafkaErrors.OFFSET_OUT_OF_RANGE }),
+    'no longer follows': partWith({ errorCode: kafkaErrors.NOT_LEADER_OR_FOLLOWER }),
+    'lacks the offset': partWith({ errorCode: kafkaErrors.OFFSET_OUT_OF_RANGE }),
   } as const
   for (const [what, failure] of Object.entries(failures)) {
     it(
@@ -89,7 +94,7 @@ describe('a leader that names a replica to read from', () => {
   it(
     'is asked again after a minute, if that replica has fallen behind',
     rigged(two, async rig => {
-      const serve = (offset: number) => (offset < 2 ? recordAt(offset) : responseWith({ highWatermark: 2 }))
+      const serve = (offset: number) => (offset < 2 ? recordAt(offset) : partWith({ highWatermark: 2 }))
       await refer(rig, () => nodesOf(rig).length === 1, serve)
       const { handled } = member(rig)
       await rig.until(() => handled.length === 10, 61_000)

@@ -8,6 +8,7 @@ import type { Position, Reading, ReadOptions, TopicPartition } from '../api/type
 import type { Cluster } from '../connections/cluster.ts'
 import { checkedPosition, checkSignal, isDate } from '../core/arguments.ts'
 import { closedError, isPassing, placeText, type Reporter, timedOut } from '../core/failures.ts'
+import { attributesOf, currentMetrics } from '../core/metrics.ts'
 import { Milestone } from '../core/milestone.ts'
 import type { AnyRecord, TopicFormat } from '../core/topic-format.ts'
 import { Alarm, sliceMs } from '../core/waits.ts'
@@ -82,12 +83,14 @@ async function* iterate(deps: ReaderDeps, format: TopicFormat, reader: Reader): 
   try {
     for (let batch = await reader.next(); batch !== null; batch = await reader.next()) {
       const { partition, stopAt } = batch.cursor
+      const metrics = currentMetrics()
       for (const record of batch.records) {
         if (host.clock.monotonicMs() > sliceEndMs) {
           await new Promise<void>(resolve => host.soon(resolve))
           sliceEndMs = host.clock.monotonicMs() + sliceMs
         }
         if (reader.isOver() || record.offset >= (stopAt as number)) break
+        metrics?.consumed.add(1, attributesOf('receive', batch.cursor))
         yield format.decode(record, partition)
       }
     }

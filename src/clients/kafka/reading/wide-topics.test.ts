@@ -25,7 +25,7 @@ function serveEach(rig: Rig, records: readonly RecordDraft[], isCompressed: bool
       return { partitionIndex: partition, errorCode: 0, ...ends, records: isServed ? batch : ropeOf() }
     })
     if (left === body.maxBytes) await rig.sleep(body.maxWaitMs)
-    return { responses: [{ topic: 't', partitions }] }
+    return { responses: [{ ...body.topics[0], partitions }] }
   })
 }
 
