@@ -25,7 +25,9 @@ export function queueHoldsIn(overrides: ReadonlyMap<string, string>, isLinked: b
   const text = (name: string) => overrides.get(name)?.trim() ?? ''
   const isOn = (name: string) => text(name).toLowerCase() === 'true'
   const mark = text(queueMark)
-  const mayBeOld = mark === '' && isOn('tidelog.share.delay.enable') && !overrides.has('retention.bytes')
+  // A link gives each copy a `retention.bytes`, which is -1 if the source has no limit.
+  const hasSizeLimit = overrides.has('retention.bytes') && text('retention.bytes') !== '-1'
+  const mayBeOld = mark === '' && isOn('tidelog.share.delay.enable') && !hasSizeLimit
   // A linked topic has no queues of its own, so nothing would end its hold.
   const mayHold = !overrides.has('retention.ms') && !isLinked
   return {

@@ -110,15 +110,18 @@ describe('a link from another cluster', () => {
     assert.ok(w.topic('u'))
   })
 
+  const unmarked = { 'tidelog.share.delay.enable': 'true' }
   for (const [about, own, here, jobs, retentionMs] of [
     ['goes on waiting for its jobs', {}, {}, 'always', 604_800_000],
+    ['may be one of release 0.9.0', unmarked, {}, 'undecided', 604_800_000],
     ['keeps a retention of its own', { 'retention.ms': '604800000' }, {}, 'never', 604_800_000],
     ["does not get the target's shorter retention", {}, { 'log.retention.hours': '1' }, 'never', 604_800_000],
   ] as const)
     it(`promotes the topic of a queue, which ${about}`, async () => {
       await using w = await world(here)
-      Object.assign(w.source.defaults, { 'retention.ms': '604800000' })
-      const [log] = w.source.create('t', 1, { 'tidelog.queue': 'true', ...own }) as [SourceLog]
+      Object.assign(w.source.defaults, { 'retention.ms': '604800000', 'retention.bytes': '-1' })
+      const mark: Record<string, string> = own === unmarked ? {} : { 'tidelog.queue': 'true' }
+      const [log] = w.source.create('t', 1, { ...mark, ...own }) as [SourceLog]
       await w.copy(log)
       await w.promote()
       const { link, queueHolds, ...settings } = w.topic().settings
