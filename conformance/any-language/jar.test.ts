@@ -151,7 +151,7 @@ describe('the jar', () => {
       const ofVersion = pom.includes(boot) ? pom : pom.replace('4.2.0', boot).replace('starter-kafka', 'starter')
       writeFileSync(join(cwd, 'pom.xml'), ofVersion.replace('</dependencies>', `${added.join('')}$&`))
       cpSync(join(here, 'spring'), join(cwd, 'src/test/java/shop'), { recursive: true })
-      await check(cwd, 11, { countsTwice: /expected: &lt;7&gt; but was: &lt;1\d&gt;.*set replay to &apos;redelivery/s })
+      await check(cwd, 13, { countsTwice: /expected: &lt;7&gt; but was: &lt;1\d&gt;.*set replay to &apos;redelivery/s })
     })
   }
 })

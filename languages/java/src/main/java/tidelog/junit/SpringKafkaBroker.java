@@ -3,17 +3,22 @@ package tidelog.junit;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.Collection;
-import java.util.HashMap;
 import java.util.HashSet;
+import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.Consumer;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
+import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.TopicExistsException;
+import org.apache.kafka.common.protocol.Errors;
 import org.springframework.kafka.test.EmbeddedKafkaBroker;
 
 /** The broker behind Spring's interface, for tests that autowire it or pass it to {@code KafkaTestUtils}. */
@@ -46,36 +51,43 @@ final class SpringKafkaBroker implements EmbeddedKafkaBroker {
     return declared.annotation.partitions();
   }
 
+  /** Stops the broker for good, also for the later tests that share it. */
+  @Override
+  public void destroy() {
+    if (DeclaredBroker.underFaults == declared) {
+      throw new TidelogException("USAGE", "The reruns of @UnderFaults need their broker. Remove the call of destroy().");
+    }
+    declared.broker.close();
+  }
+
   @Override
   public void addTopics(String... names) {
-    addTopics(topicsOf(names));
+    throwFirst(addTopicsWithResults(names));
   }
 
   @Override
   public void addTopics(NewTopic... topics) {
-    for (NewTopic topic : topics) {
-      int partitions = topic.replicasAssignments() == null ? topic.numPartitions() : topic.replicasAssignments().size();
-      Map<String, String> configs = Objects.requireNonNullElse(topic.configs(), Map.of());
-      declared.topics.add(topic.name());
-      declared.broker.createTopic(topic.name(), partitions < 0 ? getPartitionsPerTopic() : partitions, configs);
-    }
+    throwFirst(addTopicsWithResults(topics));
   }
 
   @Override
   public Map<String, Exception> addTopicsWithResults(String... names) {
-    return addTopicsWithResults(topicsOf(names));
+    Map<String, Exception> results = new LinkedHashMap<>();
+    for (String name : new LinkedHashSet<>(List.of(names))) results.put(name, create(new NewTopic(name, -1, (short) 1)));
+    return results;
   }
 
   @Override
   public Map<String, Exception> addTopicsWithResults(NewTopic... topics) {
-    Map<String, Exception> results = new HashMap<>();
+    Map<String, Exception> results = new LinkedHashMap<>();
     for (NewTopic topic : topics) {
-      try {
-        addTopics(topic);
-        results.put(topic.name(), null);
-      } catch (TidelogException error) {
-        results.put(topic.name(), error);
+      boolean isKnown = declared.topics.contains(topic.name());
+      Exception failure = create(topic);
+      // A reset may have removed a known topic, so the broker decides.
+      if (isKnown && failure != null && failure.getCause() instanceof TopicExistsException exists) {
+        throw new IllegalArgumentException("The topic " + topic.name() + " exists already.", exists);
       }
+      results.put(topic.name(), failure);
     }
     return results;
   }
@@ -94,7 +106,7 @@ final class SpringKafkaBroker implements EmbeddedKafkaBroker {
     });
     for (long began = System.nanoTime(); !assigned.isDone(); consumer.poll(Duration.ofMillis(50))) {
       if (System.nanoTime() - began < ASSIGNMENT_WAIT.toNanos()) continue;
-      throw new TidelogException("TIMED_OUT", "The consumer got no partition of " + List.of(topics) + " in a minute.");
+      throw new IllegalStateException("The consumer got no partition of " + List.of(topics) + " in a minute.");
     }
     if (seekToEnd) consumer.seekToEnd(assigned.join());
     else consumer.seekToBeginning(assigned.join());
@@ -147,8 +159,29 @@ final class SpringKafkaBroker implements EmbeddedKafkaBroker {
     throw alreadyRuns();
   }
 
-  private NewTopic[] topicsOf(String[] names) {
-    return Arrays.stream(names).map(name -> new NewTopic(name, getPartitionsPerTopic(), (short) 1)).toArray(NewTopic[]::new);
+  /** Returns null, or the failure in the form that Kafka's admin client gives it. */
+  private Exception create(NewTopic topic) {
+    int partitions = topic.replicasAssignments() == null ? topic.numPartitions() : topic.replicasAssignments().size();
+    Map<String, String> configs = Objects.requireNonNullElse(topic.configs(), Map.of());
+    declared.topics.add(topic.name());
+    try {
+      declared.broker.createTopic(topic.name(), partitions < 0 ? getPartitionsPerTopic() : partitions, configs);
+      return null;
+    } catch (TidelogException error) {
+      if (error.code().equals("CLOSED")) throw new IllegalArgumentException("The broker does not run.", error);
+      return new ExecutionException(kafkaErrorOf(error).exception(error.getMessage()));
+    }
+  }
+
+  /** A refusal by the broker ends with Kafka's name for it. The number of partitions is checked before that. */
+  private static Errors kafkaErrorOf(TidelogException error) {
+    String message = error.getMessage();
+    return Arrays.stream(Errors.values()).filter(known -> message.contains("(" + known.name() + ") [")).findFirst()
+        .orElse(message.contains("partitions must") ? Errors.INVALID_PARTITIONS : Errors.INVALID_REQUEST);
+  }
+
+  private static void throwFirst(Map<String, Exception> results) {
+    for (Exception failure : results.values()) if (failure != null) throw new KafkaException(failure);
   }
 
   private static TidelogException alreadyRuns() {
