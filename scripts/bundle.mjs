@@ -24,6 +24,9 @@ const entries = {
   'table-worker': 'platform/compute/table-worker',
 }
 
+/** The package `tidelog-nestjs`. It has its own copy of the clients, in a folder that the main package leaves out. */
+const nestjsEntries = { kafka: 'nestjs/kafka', queue: 'nestjs/queue' }
+
 /** V8 keeps a file with any other character in two bytes for each, and reads it slower. */
 const inLatin1 = {
   name: 'in-latin1',
@@ -72,10 +75,10 @@ const sharedErrors = {
 const root = fileURLToPath(new URL('..', import.meta.url))
 
 /** `bundled`: the packages that become part of the output. */
-function bundle({ names, format, ending, bundled = [], plugins = [] }) {
+function bundle({ names, format, ending, bundled = [], plugins = [], sources = entries, dir = 'dist' }) {
   return build({
     cwd: root,
-    input: Object.fromEntries(names.map(name => [name, `./src/${entries[name]}.ts`])),
+    input: Object.fromEntries(names.map(name => [name, `./src/${sources[name]}.ts`])),
     platform: 'node',
     // The oldest Node that the package promises.
     transform: { target: 'node22' },
@@ -86,7 +89,7 @@ function bundle({ names, format, ending, bundled = [], plugins = [] }) {
     experimental: { attachDebugInfo: 'none' },
     plugins: [inLatin1, format === 'esm' && [inLines, privateNamesKept], ...plugins],
     output: {
-      dir: 'dist',
+      dir,
       format,
       entryFileNames: `[name].${ending}`,
       chunkFileNames: `[name]-[hash].${ending}`,
@@ -117,6 +120,10 @@ await bundle({
 })
 const jose = dirname(createRequire(import.meta.url).resolve('jose/package.json'))
 copyFileSync(join(jose, 'LICENSE.md'), join(root, 'dist', 'jose-LICENSE.md'))
+
+const nestjs = { names: Object.keys(nestjsEntries), sources: nestjsEntries, dir: 'dist/nestjs' }
+await bundle({ ...nestjs, format: 'esm', ending: 'js' })
+await bundle({ ...nestjs, format: 'cjs', ending: 'cjs' })
 
 // webpack fails on the native codecs before any check can run. Its export condition gives it these files, which load the
 // installed package at run time.

@@ -1,7 +1,7 @@
 // The compiler declares everything in every source file. A program can use only what the package's entry points lead to, so the
 // other declarations are removed from dist/. They are followed by name: one public type must not bring its file's other types
 // along, and with those most of the broker.
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -20,6 +20,8 @@ const all = '*'
 const files = new Map()
 
 for (const { types } of Object.values(exports)) if (types !== undefined) need(join(root, types.require), all)
+const nestjsEntries = ['kafka', 'queue']
+for (const name of nestjsEntries) need(join(dist, 'types', 'nestjs', `${name}.d.ts`), all)
 for (const name of readdirSync(dist, { recursive: true })) {
   if (!name.endsWith('.d.ts')) continue
   const path = join(dist, name)
@@ -33,6 +35,9 @@ for (const { types } of Object.values(exports)) {
   if (types !== undefined)
     writeFileSync(join(root, types.default), `export * from './types/${basename(types.require, '.d.ts')}.js';\n`)
 }
+mkdirSync(join(dist, 'nestjs'), { recursive: true })
+for (const name of nestjsEntries)
+  writeFileSync(join(dist, 'nestjs', `${name}.d.ts`), `export * from '../types/nestjs/${name}.js';\n`)
 
 function need(path, name) {
   if (!files.has(path)) {

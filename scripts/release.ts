@@ -4,6 +4,7 @@
  *     tidelog-VERSION.tgz                   the package, with the add-ons for Linux on both architectures
  *     tidelog-kafka-VERSION.tgz             the Kafka client alone
  *     tidelog-queue-VERSION.tgz             the queue client alone
+ *     tidelog-nestjs-VERSION.tgz            both clients as a transport and a module for NestJS
  *     tidelog-VERSION-SYSTEM-ARCH.tar.gz    the package with its dependencies and Node; a .zip for Windows
  *     tidelog-VERSION-py3-none-TAG.whl      the same for Python, with the pytest fixture
  *     tidelog-junit-VERSION.jar, .pom       the same for JUnit and Spring, with all platforms in one file
@@ -30,9 +31,10 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join, resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { brokerFiles, type Files, filesIn, zipOf } from './broker-files.ts'
+import { stageClient } from './client-packages.ts'
 import { compilerFor } from './compilers.ts'
 import { jarEntries, packJar } from './jar.ts'
 import { packWheel } from './wheel.ts'
@@ -115,8 +117,11 @@ console.log(`${sums.join('')}in ${target}`)
 
 function packTheRest(): void {
   pack(whole)
-  packClient('kafka', 'A TypeScript client for any Kafka, without native code')
-  packClient('queue', "The client for tidelog's job queues, without the broker")
+  for (const client of ['kafka', 'queue', 'nestjs'] as const) {
+    const stage = folder(client)
+    stageClient(root, client, stage)
+    pack(stage)
+  }
   tar(join(root, 'deploy/helm'), 'tidelog', `tidelog-chart-${manifest.version}.tgz`)
 }
 
@@ -143,36 +148,15 @@ function compiles(compiler: string): boolean {
 }
 
 function stageBroker(): string {
+  const leftOut = (manifest.files as string[]).flatMap(path => (path.startsWith('!') ? path.slice(1) : []))
   const stage = folder('broker', ['README.md', 'LICENSE', ...globSync(manifest.files, { cwd: root })])
   for (const arch of architectures) {
     if (process.platform === 'linux' && compiles(compilerFor(arch).command))
       run(root, process.execPath, 'scripts/build-add-ons.ts', stage, arch)
   }
+  for (const path of leftOut) rmSync(join(stage, path), { recursive: true })
   writeManifest(stage, manifest)
   return stage
-}
-
-/** It has the very files that the main package's export of that name loads. */
-function packClient(client: 'kafka' | 'queue', description: string): void {
-  const { version, license, type, engines, exports, dependencies } = manifest
-  const { types, ...programs } = exports[`./${client}`]
-  const files = new Set<string>([types.default, ...Object.values(programs)].map(path => join(path)))
-  for (const file of files) {
-    for (const [, name = ''] of readFileSync(join(root, file), 'utf8').matchAll(
-      /\b(?:from|import|require) ?\(?["'`](\.[^"'`]+)["'`]/g,
-    ))
-      files.add(join(dirname(file), file.endsWith('.d.ts') ? name.replace(/\.[jt]s$/, '.d.ts') : name))
-  }
-  const stage = folder(client, ['LICENSE', 'dist/types/package.json', ...files])
-  cpSync(join(root, `src/clients/${client}/README.md`), join(stage, 'README.md'))
-  writeManifest(stage, {
-    name: `tidelog-${client}`,
-    description,
-    ...{ version, license, type, engines, main: programs.require, types: types.require },
-    exports: { '.': exports[`./${client}`], './package.json': './package.json' },
-    dependencies: { '@types/node': dependencies['@types/node'] },
-  })
-  pack(stage)
 }
 
 /** The dependencies and Node have the versions of the lock file, with which the tests ran. */

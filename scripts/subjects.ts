@@ -49,6 +49,7 @@ export const subjects: readonly (readonly [patterns: readonly string[], suites: 
   // Features and tools
   [['src/{link,services/links}/**'], 'sim-nodes operations'],
   [['src/{embed,cli/embedded-server}/**', 'languages/**'], 'any-language packages'],
+  [['{src,conformance}/nestjs/**', 'src/clients/queue/**'], 'packages'],
   [['src/*/tables/**'], 'sim-tables tables'],
   [['src/cli/backup*/**'], 'sim-backups operations'],
   [['src/{*/schemas,services/registry}/**'], 'schemas'],
@@ -57,7 +58,12 @@ export const subjects: readonly (readonly [patterns: readonly string[], suites: 
   [['src/engine/health/**', 'src/server/http/*metrics.ts', 'deploy/prometheus/**'], 'alerts'],
   [['deploy/**', 'src/node/formation.ts', 'src/engine/stop-wait.ts'], 'kubernetes operations'],
   [
-    ['package*.json', 'Dockerfile', 'examples/**', 'scripts/{bundle,prepare,release,wheel,build-add-ons}.*'],
+    [
+      'package*.json',
+      'Dockerfile',
+      'examples/**',
+      'scripts/{bundle,prepare,release,client-packages,wheel,build-add-ons}.*',
+    ],
     'packages image',
   ],
   [['package.json', 'bin/*', 'src/{platform/disk,server/data-dir}/**'], 'windows'],

@@ -7,6 +7,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { dirname, join } from 'node:path'
 import { describe, it } from 'node:test'
+import { nestjsPeers } from '../scripts/client-packages.ts'
 import { filesIn, type Import, lineOf, parseSource, root, type Source, sourcesIn, targetOf } from './support/source.ts'
 
 const cores = ['base', 'io', 'wire', 'security', 'log', 'raft', 'chain', 'cluster', 'node', 'backup', 'objects']
@@ -36,6 +37,7 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   platform: pure,
   server: [...pure, 'platform'],
   clients: ['base', 'io', 'wire', 'platform'],
+  nestjs: ['base', 'platform', 'clients'],
   embed: [...pure, 'platform', 'server', 'clients'],
   cli: [...pure, 'platform', 'server', 'clients', 'embed'],
   // It runs in the browser, and shares only the types of responses with the broker.
@@ -53,7 +55,8 @@ const folderOrders: Readonly<Record<string, readonly string[]>> = {
 }
 
 /** Files beside the modules: the entry points for programs that embed tidelog. */
-const entryPoints: ReadonlySet<string> = new Set(['src/index.ts', 'src/testing.ts', 'src/queue.ts', 'src/kafka.ts'])
+const clientEntryPoints = ['src/queue.ts', 'src/kafka.ts']
+const entryPoints: ReadonlySet<string> = new Set(['src/index.ts', 'src/testing.ts', ...clientEntryPoints])
 
 /** Modules that run in the simulator: everything they know of the world comes through io/. */
 const pureModules: ReadonlySet<string> = new Set(pure)
@@ -188,6 +191,7 @@ describe('the code base', () => {
       if (from === null || target === null) return null
       const to = moduleOf(target)
       if (to === from || (from === 'console' && entry.isTypeOnly)) return null
+      if (from === 'nestjs' && clientEntryPoints.includes(target)) return null
       if (to !== null && modules[from]?.includes(to)) return null
       return `${from} imports ${target}; it may import from ${modules[from]?.join(', ') || 'nothing'}`
     })
@@ -300,7 +304,7 @@ describe('the code base', () => {
       if (isBundled && isBuiltin(specifier)) return `imports ${specifier}, which no browser has`
       if (isBuiltin(specifier)) return specifier.startsWith('node:') ? null : `imports ${specifier} without node:`
       const name = specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/')
-      if (dependencies.has(name)) return null
+      if (dependencies.has(name) || (moduleOf(source.path) === 'nestjs' && name in nestjsPeers)) return null
       const mayUseDev = isBundled || isTest(source.path) || !/^(?:src|sim)\//.test(source.path)
       if (mayUseDev && devDependencies.has(name)) return null
       return `imports ${name}, which package.json does not have under dependencies`

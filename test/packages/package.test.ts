@@ -89,7 +89,7 @@ describe('the npm package', () => {
   /** What the examples need, installed once into `project`. */
   let runners: Promise<string | null> | null = null
   function missingRunners(): Promise<string | null> {
-    const names = [...examples.map(([name]) => name), 'nestjs', 'outbox']
+    const names = [...examples.map(([name]) => name), 'outbox']
     runners ??= missing(
       project,
       tarball,
@@ -336,22 +336,6 @@ describe('the npm package', () => {
       }
     })
   }
-
-  it('runs the NestJS example under the current and the oldest supported Node', { skip: noOldest }, async t => {
-    const node = join(dir.path, 'oldest', 'node_modules', 'oldest', 'bin', 'node')
-    const why = (await missingRunners()) ?? (await missingOldest())
-    if (why !== null) return t.skip(why)
-    const cwd = join(project, 'nestjs')
-    cpSync(join(root, 'examples', 'nestjs'), cwd, { recursive: true })
-    // No test imports main.ts.
-    await mustRun({ cwd }, process.execPath, '../node_modules/typescript/bin/tsc', '--noEmit', '--strict')
-    const jest = ['../node_modules/jest/bin/jest.js', patience]
-    for (const program of [process.execPath, node]) assert.match(await mustRun({ cwd }, program, ...jest), /6 passed/)
-    // As NestJS 10 has it: TypeScript's old resolution, which reads no `exports`, and ts-jest checks the types.
-    const compilerOptions = { module: 'commonjs', target: 'ES2021', experimentalDecorators: true, skipLibCheck: true }
-    writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
-    assert.match(await mustRun({ cwd }, node, ...jest), /6 passed/)
-  })
 
   for (const [name, { version, words }] of Object.entries(runtimes)) {
     it(`runs under ${name}, in memory and with a data directory`, async t => {

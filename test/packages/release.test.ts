@@ -108,7 +108,7 @@ describe('a release', { skip }, () => {
         (await mustRun({ cwd }, 'sha256sum', '--check', 'SHA256SUMS')).match(/: OK$/gm)?.length,
         readdirSync(cwd).length,
       ],
-      [16, 17],
+      [17, 18],
     )
   })
 
@@ -155,7 +155,7 @@ describe('a release', { skip }, () => {
 
   it('has packages that pass publint and attw', async () => {
     const place = await projectWith('linters', 'publint@0.3.25', '@arethetypeswrong/cli@0.18.5')
-    for (const name of ['tidelog', 'tidelog-kafka', 'tidelog-queue']) {
+    for (const name of ['tidelog', 'tidelog-kafka', 'tidelog-queue', 'tidelog-nestjs']) {
       await mustRun({ cwd: place.cwd }, 'node_modules/.bin/publint', 'run', '--strict', built(name))
       await mustRun({ cwd: place.cwd }, 'node_modules/.bin/attw', '--no-definitely-typed', built(name))
     }

@@ -1,16 +1,25 @@
 import { type DynamicModule, Module } from '@nestjs/common'
-import type { Kafka } from 'tidelog/kafka'
-import { KafkaModule, KafkaServer } from './kafka'
+import { ClientsModule } from '@nestjs/microservices'
+import { KafkaClient, KafkaServer } from 'tidelog-nestjs/kafka'
+import { QueueModule } from 'tidelog-nestjs/queue'
 import { OrdersController } from './orders.controller'
 import { OrdersService } from './orders.service'
+import { ReceiptsProcessor } from './receipts.processor'
 
-@Module({ controllers: [OrdersController], providers: [OrdersService] })
+@Module({ controllers: [OrdersController], providers: [OrdersService, ReceiptsProcessor] })
 class AppModule {}
 
-export function appModule(brokers: string): DynamicModule {
-  return { module: AppModule, imports: [KafkaModule.forRoot(brokers, { clientId: 'shop' })] }
-}
-
-export function transport(kafka: Kafka) {
-  return { strategy: new KafkaServer(kafka, { group: 'shop', deadLetters: 'orders.dead' }) }
+export function appModule(brokers: string, url: string): DynamicModule {
+  const client = { brokers, clientId: 'shop' }
+  // Its group is shop-server.
+  const consumer = { groupId: 'shop', deadLetters: 'orders.dead' }
+  return {
+    module: AppModule,
+    imports: [
+      ClientsModule.register([{ name: 'KAFKA', customClass: KafkaClient, options: { client } }]),
+      QueueModule.forRoot({ url }),
+      QueueModule.registerQueue({ name: 'receipts', attempts: 10 }),
+    ],
+    providers: [{ provide: KafkaServer, useFactory: () => new KafkaServer({ client, consumer }) }],
+  }
 }

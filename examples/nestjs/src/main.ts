@@ -1,16 +1,16 @@
-/** Starts the application. One that also serves HTTP calls `app.connectMicroservice(transport(app.get(KAFKA)))` instead. */
+/** Starts the application. One that also serves HTTP calls `app.connectMicroservice({ strategy: app.get(KafkaServer) })`. */
 import { NestFactory } from '@nestjs/core'
 import type { AsyncMicroserviceOptions } from '@nestjs/microservices'
-import { appModule, transport } from './app.module'
-import { KAFKA } from './kafka'
+import { KafkaServer } from 'tidelog-nestjs/kafka'
+import { appModule } from './app.module'
 
 async function main() {
-  const module = appModule(process.env.KAFKA_BROKERS ?? 'localhost:9092')
-  const app = await NestFactory.createMicroservice<AsyncMicroserviceOptions>(module, {
-    inject: [KAFKA],
-    useFactory: transport,
+  const { KAFKA_BROKERS = 'localhost:9092', QUEUE_URL = 'http://localhost:8080' } = process.env
+  const app = await NestFactory.createMicroservice<AsyncMicroserviceOptions>(appModule(KAFKA_BROKERS, QUEUE_URL), {
+    inject: [KafkaServer],
+    useFactory: (strategy: KafkaServer) => ({ strategy }),
   })
-  // At SIGTERM, the running handlers finish, and the consumer commits and leaves its group.
+  // At SIGTERM, the running handlers and jobs finish, and the consumer commits and leaves its group.
   app.enableShutdownHooks()
   await app.listen()
 }

@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common'
-import type { Kafka } from 'tidelog/kafka'
-import { KAFKA } from './kafka'
+import { lastValueFrom } from 'rxjs'
+import { KafkaClient } from 'tidelog-nestjs/kafka'
+import { InjectQueue, type Queue } from 'tidelog-nestjs/queue'
 
 export interface Order {
   id: string
@@ -9,11 +10,18 @@ export interface Order {
 
 @Injectable()
 export class OrdersService {
-  @Inject(KAFKA) private readonly kafka!: Kafka
+  constructor(
+    @Inject('KAFKA') private readonly kafka: KafkaClient,
+    @InjectQueue('receipts') private readonly receipts: Queue<Order>,
+  ) {}
 
-  /** Kafka may deliver an order again. Its invoice then has the same key, by which readers recognise the repeat. */
-  async invoice({ id, amount }: Order): Promise<void> {
-    const shipping = amount < 50 ? 5 : 0
-    await this.kafka.topic('invoices').produce({ key: id, value: { total: amount + shipping } })
+  totalOf({ amount }: Order): number {
+    return amount < 50 ? amount + 5 : amount
+  }
+
+  /** Kafka may deliver an order again. Its invoice then has the same key, and the id drops its second receipt. */
+  async invoice(order: Order): Promise<void> {
+    await lastValueFrom(this.kafka.emit('invoices', { key: order.id, value: { total: this.totalOf(order) } }))
+    await this.receipts.add({ id: order.id, value: order })
   }
 }

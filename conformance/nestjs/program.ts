@@ -1,0 +1,76 @@
+/** An application in a process of its own. Its handlers wait for a line on standard input. */
+import { once } from 'node:events'
+import { Controller, Injectable, Module } from '@nestjs/common'
+import { NestFactory } from '@nestjs/core'
+import { type AsyncMicroserviceOptions, MessagePattern } from '@nestjs/microservices'
+import { KafkaServer } from 'tidelog-nestjs/kafka'
+import { Processor, QueueModule, WorkerHost } from 'tidelog-nestjs/queue'
+
+const [brokers, url] = process.argv.slice(2)
+
+@Injectable()
+class Database {
+  #isOpen = true
+
+  async query(caller: string): Promise<string> {
+    console.log(`${caller} began`)
+    await once(process.stdin, 'data')
+    process.stdin.pause()
+    return this.#isOpen ? 'open' : 'closed'
+  }
+
+  onModuleDestroy() {
+    this.#isOpen = false
+  }
+}
+
+@Module({ providers: [Database], exports: [Database] })
+class DatabaseModule {}
+
+@Controller()
+class Requests {
+  constructor(private readonly database: Database) {}
+
+  @MessagePattern('slow')
+  slow() {
+    return this.database.query('request')
+  }
+}
+
+@Processor('slow-jobs')
+class Jobs extends WorkerHost {
+  constructor(private readonly database: Database) {
+    super()
+  }
+
+  process() {
+    return this.database.query('job')
+  }
+}
+
+const consumer = { groupId: 'program', sessionTimeoutMs: 6000 }
+
+@Module({
+  imports: [
+    QueueModule.forRoot({ url }),
+    QueueModule.registerQueue({ name: 'slow-jobs', keepResultsMs: 600_000 }),
+    DatabaseModule,
+  ],
+  controllers: [Requests],
+  providers: [Jobs, { provide: KafkaServer, useFactory: () => new KafkaServer({ client: { brokers }, consumer }) }],
+})
+class AppModule {}
+
+async function main() {
+  const app = await NestFactory.createMicroservice<AsyncMicroserviceOptions>(AppModule, {
+    inject: [KafkaServer],
+    useFactory: (strategy: KafkaServer) => ({ strategy }),
+  })
+  app.enableShutdownHooks()
+  // It follows Nest's own listener, which has then begun the shutdown.
+  process.once('SIGTERM', () => setImmediate(() => console.log('stopping')))
+  await app.listen()
+  console.log('listening')
+}
+
+void main()
