@@ -217,6 +217,15 @@ describe('the code base', () => {
     assertNone("The client's core gets everything else from its Host:", findings)
   })
 
+  it("lets the command line import only the Kafka client's types, its inner API and its host", () => {
+    const commands = shipped.filter(({ path }) => moduleOf(path) === 'cli')
+    const findings = eachImport(commands, (source, entry) => {
+      const target = targetOf(source, entry) ?? ''
+      return /^src\/clients\/kafka\/(?!api\/|inner\/|node\/host\.ts$)/.test(target) ? `imports ${target}` : null
+    })
+    assertNone('What a command needs of the client belongs in clients/kafka/inner/:', findings)
+  })
+
   it("lets the simulator import no client but the Kafka client's core", () => {
     const simulator = shipped.filter(({ path }) => moduleOf(path) === 'sim')
     const findings = eachImport(simulator, (source, entry) => {

@@ -1,10 +1,8 @@
 /** Fetches and prints the records of partitions, with or without a group, and decides which failures are retried. */
 import { exitCodes, type TidelogError } from '../../base/errors.ts'
 import { onAbort } from '../../base/on-abort.ts'
-import type { Cluster } from '../../clients/kafka/connections/cluster.ts'
-import { isPassing, placeText, Reporter } from '../../clients/kafka/core/failures.ts'
-import type { Cursor, Problem } from '../../clients/kafka/reading/cursor.ts'
-import { Fetcher } from '../../clients/kafka/reading/fetcher.ts'
+import { type Cluster, isPassing, silentReporter } from '../../clients/kafka/inner/connecting.ts'
+import { type Cursor, Fetcher, type Problem, placeText } from '../../clients/kafka/inner/reading.ts'
 import { CliError, isLasting } from '../terminal/failure.ts'
 import { note } from '../terminal/output.ts'
 import type { ConsumedRecord, Printer } from './format.ts'
@@ -32,9 +30,6 @@ export function isFinal(error: TidelogError, lastedMs: number, follow: boolean):
   if (error.code === 'NOT_FOUND') return lastedMs >= (follow ? 300_000 : 5_000)
   return lastedMs >= (follow ? 3_600_000 : 60_000)
 }
-
-/** The command reports only the failure at which it gives up. */
-export const silentReporter = ({ host }: Cluster): Reporter => new Reporter(host, () => {})
 
 /**
  * Returns when all cursors have reached their ends, the printer wants no more, or the signal aborts. `relocate` moves a

@@ -3,14 +3,15 @@
  * when the command started.
  */
 import { exitCodes } from '../../base/errors.ts'
-import { Cursor } from '../../clients/kafka/reading/cursor.ts'
+import { silentReporter } from '../../clients/kafka/inner/connecting.ts'
+import { Cursor } from '../../clients/kafka/inner/reading.ts'
 import type { ClusterConnection, TopicFacts } from '../client/connection.ts'
 import { clusterAt } from '../client/kafka-client.ts'
 import { offsetsOf } from '../client/places.ts'
 import { CliError, refusalOf } from '../terminal/failure.ts'
 import { note } from '../terminal/output.ts'
 import type { OffsetSpec } from '../terminal/values.ts'
-import { type PrintOptions, printCursors, silentReporter } from './cursors.ts'
+import { type PrintOptions, printCursors } from './cursors.ts'
 
 interface ReadOptions extends PrintOptions {
   readonly from: OffsetSpec
