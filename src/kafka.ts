@@ -7,6 +7,14 @@
 /// <reference types="node" preserve="true" />
 
 export { type ErrorCode, TidelogError } from './base/errors.ts'
+export type {
+  CallOptions,
+  CreateTopicOptions,
+  DeleteTopicOptions,
+  GroupLag,
+  PartitionLag,
+  PartitionOffsets,
+} from './clients/kafka/api/admin-types.ts'
 export {
   InvalidRecordError,
   KafkaError,
@@ -21,7 +29,6 @@ export type {
   Attempt,
   BatchHandler,
   Bytes,
-  CallOptions,
   Codec,
   CodecContext,
   Compression,
@@ -31,7 +38,6 @@ export type {
   ConsumeOptions,
   Consumer,
   ConsumerStatus,
-  CreateTopicOptions,
   Delivery,
   ErrorListener,
   Handler,

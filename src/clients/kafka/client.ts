@@ -3,7 +3,9 @@ import { codecs } from '../../io/compute.ts'
 import { checkOptions, durationMs, oneOf, usageError } from '../shared/arguments.ts'
 import { isTracing, runInSpan, withTraceHeaders } from '../shared/tracing.ts'
 import { ping } from './admin/call.ts'
-import { createTopic } from './admin/topics.ts'
+import { groupLag, partitionsOf } from './admin/offsets.ts'
+import { createTopic, deleteTopic, listTopics } from './admin/topics.ts'
+import type { CallOptions } from './api/admin-types.ts'
 import type { Host } from './api/host.ts'
 import type {
   AnyTopic,
@@ -89,6 +91,7 @@ export class KafkaClient implements Kafka {
       produce: (records: Records, how?: ProduceOptions) =>
         this.#produce(this.#producer, { destination, format }, records, how),
       read: (how: ReadOptions = {}) => readTopic(this.#deps, format, how),
+      partitions: (how: CallOptions = {}) => partitionsOf(this.#deps, name, how),
     })
     this.#topics.set(topic, { format, destination })
     return topic
@@ -114,6 +117,9 @@ export class KafkaClient implements Kafka {
 
   readonly ping: Kafka['ping'] = (options = {}) => ping(this.#deps, options)
   readonly createTopic: Kafka['createTopic'] = (name, options = {}) => createTopic(this.#deps, name, options)
+  readonly deleteTopic: Kafka['deleteTopic'] = (name, options = {}) => deleteTopic(this.#deps, name, options)
+  readonly listTopics: Kafka['listTopics'] = (options = {}) => listTopics(this.#deps, options)
+  readonly lag: Kafka['lag'] = (group, options = {}) => groupLag(this.#deps, group, options)
 
   readonly close = (options: { readonly timeoutMs?: number } = {}): Promise<void> => {
     checkOptions(options, ['timeoutMs'], 'close()')

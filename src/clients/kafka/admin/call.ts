@@ -1,11 +1,12 @@
 /** What `ping()` and the calls of the administration share: a deadline, a signal and retries. */
 import { TidelogError } from '../../../base/errors.ts'
+import type { Clock } from '../../../io/clock.ts'
 import { checkOptions, durationMs } from '../../shared/arguments.ts'
-import type { CallOptions } from '../api/types.ts'
+import type { CallOptions } from '../api/admin-types.ts'
 import { type Cluster, ConnectionPool } from '../connections/cluster.ts'
 import { checkSignal } from '../core/arguments.ts'
 import { type Reporter, retrying } from '../core/failures.ts'
-import { within } from '../core/waits.ts'
+import { pause, within } from '../core/waits.ts'
 
 export interface AdminDeps {
   readonly cluster: Cluster
@@ -15,11 +16,18 @@ export interface AdminDeps {
 }
 
 export interface AdminCall {
+  /** Aborts at the deadline, with the caller's signal, and when the client is closed. */
+  readonly signal: AbortSignal
   /** For requests that a broker may hold back, because others must not wait for those. It ends with the call. */
   readonly pool: ConnectionPool
   /** Repeats `attempt` after passing errors, until the call's deadline. */
   retrying<T>(attempt: () => Promise<T>): Promise<T>
+  /** Repeats `attempt` until its result `isFinal`. After a few seconds, or at the deadline, the latest result counts. */
+  settling<T>(attempt: () => Promise<T>, isFinal: (result: T) => boolean): Promise<T>
 }
+
+/** A change of the metadata takes a moment to reach all brokers. */
+const settle = { msMax: 3000, gapMs: 100 }
 
 export const callOptionNames = ['timeoutMs', 'signal']
 
@@ -40,7 +48,12 @@ export async function runCall<T>(
   const release = host.keepAlive()
   try {
     return await within(host.clock, timeoutMs, given === undefined ? [closed] : [closed, given], signal =>
-      work({ pool, retrying: attempt => retrying(reporter, signal, attempt) }),
+      work({
+        signal,
+        pool,
+        retrying: attempt => retrying(reporter, signal, attempt),
+        settling: (attempt, isFinal) => settling(host.clock, signal, attempt, isFinal),
+      }),
     )
   } catch (error) {
     throw given?.aborted && error === given.reason
@@ -50,4 +63,24 @@ export async function runCall<T>(
     pool.close()
     release()
   }
+}
+
+async function settling<T>(
+  clock: Clock,
+  signal: AbortSignal,
+  attempt: () => Promise<T>,
+  isFinal: (result: T) => boolean,
+): Promise<T> {
+  const untilMs = clock.monotonicMs() + settle.msMax
+  let result = await attempt()
+  while (!isFinal(result) && clock.monotonicMs() < untilMs) {
+    await pause(clock, settle.gapMs, signal)
+    try {
+      result = await attempt()
+    } catch (error) {
+      if ((error as TidelogError | undefined)?.code !== 'TIMED_OUT') throw error
+      break
+    }
+  }
+  return result
 }

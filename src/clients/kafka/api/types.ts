@@ -1,5 +1,6 @@
 /** The public types of `tidelog/kafka`. docs/kafka-client.md is the guide. */
 import type { ConnectionOptions } from 'node:tls'
+import type { Administration, CallOptions, PartitionOffsets } from './admin-types.ts'
 
 /** A string is encoded as UTF-8. */
 export type Bytes = string | Uint8Array
@@ -66,7 +67,7 @@ export interface RecordPlace extends TopicPartition {
   readonly offset: number
 }
 
-export interface Kafka extends AsyncDisposable {
+export interface Kafka extends Administration, AsyncDisposable {
   /** Sends nothing. Values are JSON and keys are text, unless the options name other codecs. A `RegExp` is for consumers. */
   readonly topic: OpenTopic
   /** Like a topic's `consume`, for several topics in one group. */
@@ -98,10 +99,6 @@ export interface Kafka extends AsyncDisposable {
     callback: (tx: Transaction) => T | PromiseLike<T>,
     options?: { readonly signal?: AbortSignal },
   ): Promise<T>
-  /** Resolves when a broker has accepted the login and responded. It keeps trying until `timeoutMs`. */
-  ping(options?: CallOptions): Promise<void>
-  /** Resolves when each partition has a leader. Rejects with `ALREADY_EXISTS`, unless `ifNotExists` is set. */
-  createTopic(name: string, options?: CreateTopicOptions): Promise<void>
   /**
    * Stops the consumers, sends what is queued, and closes the connections. Ends within `timeoutMs` (30 s by default),
    * and rejects the calls that are still pending then. It never rejects itself.
@@ -127,21 +124,6 @@ export interface Transaction {
 export interface Transactional {
   /** What the handler produces through this commits together with its offset. */
   readonly tx: Transaction
-}
-
-export interface CallOptions {
-  /** Replaces the connection's. */
-  readonly timeoutMs?: number | undefined
-  /** Rejects the call with `CANCELLED`. A request that has been sent may still take effect. */
-  readonly signal?: AbortSignal | undefined
-}
-
-export interface CreateTopicOptions extends CallOptions {
-  /** Both default to the broker's settings. */
-  readonly partitions?: number
-  readonly replicationFactor?: number
-  readonly configs?: Readonly<Record<string, string | number | boolean>>
-  readonly ifNotExists?: boolean
 }
 
 /** The types of a topic follow from its schema and its codecs, or else from the type arguments. */
@@ -236,6 +218,8 @@ export interface Topic<Value = unknown, Key = string, Input = Value> extends Top
    * records were deleted or truncated under it, `CORRUPT`, and `INVALID_RECORD`.
    */
   read(options?: ReadOptions): Reading<Value, Key>
+  /** Each partition with its first and last offsets, in order. Rejects with `NOT_FOUND` if the topic does not exist. */
+  partitions(options?: CallOptions): Promise<PartitionOffsets[]>
 }
 
 /** The topics that match a `RegExp`, including those that appear later. A single topic has these calls too. */

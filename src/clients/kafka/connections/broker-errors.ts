@@ -21,7 +21,9 @@ const known: Partial<Record<KafkaErrorName, readonly [ErrorCode, advice: string]
   THROTTLING_QUOTA_EXCEEDED: ['OVERLOADED', quotaAdvice],
   MESSAGE_TOO_LARGE: tooLarge,
   RECORD_LIST_TOO_LARGE: tooLarge,
-  TOPIC_AUTHORIZATION_FAILED: refused('The user needs an ACL on the topic: Write to produce, Read to consume.'),
+  TOPIC_AUTHORIZATION_FAILED: refused(
+    'The user needs an ACL on the topic: Write to produce, Read to consume, Create or Delete for the topic itself.',
+  ),
   GROUP_AUTHORIZATION_FAILED: refused('The user needs the ACL Read on the group.'),
   CLUSTER_AUTHORIZATION_FAILED: refused(
     'To produce, the user needs the ACL Write on a topic, and before Kafka 2.8 also IdempotentWrite on the cluster.',
@@ -52,6 +54,7 @@ const known: Partial<Record<KafkaErrorName, readonly [ErrorCode, advice: string]
   INVALID_PARTITIONS: refused(),
   INVALID_REPLICATION_FACTOR: refused(),
   POLICY_VIOLATION: refused(),
+  TOPIC_DELETION_DISABLED: refused("The broker's delete.topic.enable forbids it."),
   UNSUPPORTED_VERSION: refused(),
   UNSUPPORTED_COMPRESSION_TYPE: refused('Choose another compression.'),
   UNSUPPORTED_FOR_MESSAGE_FORMAT: refused("Raise the topic's message.format.version to 0.11 or later."),

@@ -18,6 +18,7 @@ export const requests = {
   saslAuthenticate: request(apis.saslAuthenticate, 0, 2),
   metadata: request(apis.metadata, 4, 12),
   createTopics: request(apis.createTopics, 4, 7),
+  deleteTopics: request(apis.deleteTopics, 1, 5),
   initProducerId: request(apis.initProducerId, 0, 4),
   produce: request(apis.produce, 3, 9),
   fetch: request(apis.fetch, 4, 12),
@@ -33,6 +34,7 @@ export const requests = {
   offsetFetch: request(apis.offsetFetch, 5, 7),
   // Kafka 4.0.
   consumerGroupHeartbeat: request(apis.consumerGroupHeartbeat, 1, 1),
+  consumerGroupDescribe: request(apis.consumerGroupDescribe, 0, 1),
   // Kafka 2.5. These versions keep `transaction.version` 1, in which the client adds the partitions.
   initTransactions: request(apis.initProducerId, 3, 4),
   addPartitionsToTxn: request(apis.addPartitionsToTxn, 1, 3),
