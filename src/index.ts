@@ -47,6 +47,8 @@ export type {
   Timing,
 } from './clients/queue/transport.ts'
 export type { ErrorListener, Worker, WorkOptions } from './clients/queue/worker.ts'
+export type { CodecContext, StandardSchema } from './clients/shared/format-types.ts'
+export { InvalidRecordError } from './clients/shared/invalid-records.ts'
 export type { Appended } from './embed/append.ts'
 export {
   type EmbeddedBroker,

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { startBroker } from '../../src/index.ts'
+import { connect as connectKafka, type StandardSchema } from '../../src/kafka.ts'
 import { type Connection, connect, type Queue } from '../../src/queue.ts'
 import { eventually } from '../support/waiting.ts'
 
@@ -63,6 +64,31 @@ for (const way of ['in the program', 'over HTTP']) {
       const pages = [await queue.history()]
       for (const { next } of pages) if (next !== null) pages.push(await queue.history({ after: next }))
       assert.deepEqual([pages.length > 2, pages.flatMap(page => page.jobs.map(job => job.key))], [true, ran])
+    })
+
+    it('one schema and one asynchronous codec serve a topic and a queue on it', async () => {
+      const validate = async (value: unknown) =>
+        /^\d+$/.test(String(value)) ? { value: Number(value) } : { issues: [{ message: 'Expected digits' }] }
+      const schema: StandardSchema<string, number> = { '~standard': { validate } }
+      const codec = {
+        encode: async (text: string) => `#${text}`,
+        decode: async (bytes: Buffer) => String(bytes).slice(1),
+      }
+      const queue = await open('typed', { schema, codec, partitions: 1, onError, ...history })
+      await using kafka = connectKafka(broker.bootstrap)
+      const topic = kafka.topic('typed', { schema, codec })
+      await topic.produce({ value: '1' })
+      void queue.add({ id: 'two', value: '2' })
+      assert.equal((await queue.get('two'))?.value, 2)
+      const read: unknown[] = []
+      for await (const { value } of topic.read()) read.push(value)
+      await kafka.topic('typed', { codec: 'string' }).produce({ value: '#three' })
+      const ran: number[] = []
+      queue.work(job => ran.push(job.value))
+      await idle(queue)
+      assert.deepEqual({ read, ran }, { read: [1, 2], ran: [1, 2] })
+      const { jobs } = await queue.jobs({ state: 'dead' })
+      assert.match(`${jobs[0]?.attempt} ${jobs[0]?.lastError}`, /^1 .*Expected digits/)
     })
 
     it('a job that a worker has no handler for is postponed for another worker, without using up an attempt', async () => {

@@ -250,6 +250,8 @@ describe('the npm package', () => {
          "queue<Mail>('t', { codec: { encode: mail => mail.to, decode: bytes => parse(bytes) } })",
          "queue('t', { codec: typed })",
          "queue('t', options)",
+         "queue('t', { schema: Mail })",
+         "queue('t', { codec: { encode: async (mail: Mail) => mail.to, decode: async bytes => parse(bytes) } })",
        ]
          .map(
            open => `for (const job of await (await ${open}).take()) {

@@ -1,6 +1,7 @@
 /** The client as a program sees it. It joins the parts, and knows the world only through its `Host`. */
 import { codecs } from '../../io/compute.ts'
 import { checkOptions, durationMs, oneOf, usageError } from '../shared/arguments.ts'
+import { mapInOrder } from '../shared/maybe-async.ts'
 import { isTracing, runInSpan, withTraceHeaders } from '../shared/tracing.ts'
 import { ping } from './admin/call.ts'
 import { groupLag, partitionsOf } from './admin/offsets.ts'
@@ -30,7 +31,7 @@ import { checkFunctions, checkSignal, isRegExp, topicName } from './core/argumen
 import { closedError, Reporter } from './core/failures.ts'
 import type { Settings } from './core/settings.ts'
 import { type AnyRecord, TopicFormat } from './core/topic-format.ts'
-import { mapInOrder, unlessAborted, within } from './core/waits.ts'
+import { unlessAborted, within } from './core/waits.ts'
 import { isMatch, Subscription } from './groups/subscription.ts'
 import type { Destination } from './producing/call.ts'
 import { Producer } from './producing/producer.ts'

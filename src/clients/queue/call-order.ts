@@ -6,6 +6,7 @@
  */
 
 import type { TidelogError } from '../../base/errors.ts'
+import type { Maybe } from '../shared/maybe-async.ts'
 import type { JobBatcher } from './job-batcher.ts'
 import { type AddedJob, type OutgoingRecord, textOf } from './transport.ts'
 
@@ -22,7 +23,7 @@ export class CallOrder {
   readonly #addBlockers: PendingByName = new Map()
   /** The calls in progress that the batcher does not cover: job changes, and adds that had to wait. */
   readonly #trackedCalls = new Set<Promise<unknown>>()
-  /** The latest `changeAll` call, until it ends. Every later call waits for it. */
+  /** Resolves when the last call in line has begun. Calls line up behind a `changeAll`, or an add that is being encoded. */
   #barrier: Promise<void> | null = null
 
   constructor(adds: JobBatcher) {
@@ -33,14 +34,19 @@ export class CallOrder {
     return this.#adds.isBusy || this.#trackedCalls.size > 0 || this.#barrier !== null
   }
 
-  add(records: readonly OutgoingRecord[]): Promise<AddedJob[]> {
-    return this.#barrier?.then(() => this.#add(records)) ?? this.#add(records)
+  add(records: Maybe<readonly OutgoingRecord[]>): Promise<AddedJob[]> {
+    if (!(records instanceof Promise)) return this.#inTurn(() => this.#add(records))
+    // It may reject before its turn.
+    records.catch(() => {})
+    return this.#lineUp(
+      () => records,
+      encoded => this.#add(encoded),
+    )
   }
 
   /** Resolves when the earlier calls with this job id have ended. Without an id, it waits for all earlier calls. */
-  async waitForEarlierCalls(id?: string): Promise<void> {
-    if (this.#barrier !== null) await this.#barrier
-    await (id === undefined ? this.#waitForAll() : this.#byId.get(id))
+  waitForEarlierCalls(id?: string): Promise<void> {
+    return this.#inTurn(async () => void (await (id === undefined ? this.#waitForAll() : this.#byId.get(id))))
   }
 
   async drained(): Promise<void> {
@@ -48,29 +54,40 @@ export class CallOrder {
   }
 
   /** Changes one job after the earlier calls with its id. A job named by its offset already exists and needs no id. */
-  async change<T>(id: string | undefined, call: () => Promise<T>): Promise<T> {
-    if (this.#barrier !== null) await this.#barrier
-    if (id === undefined) return this.#track(call())
-    const changing = this.#track(this.#byId.get(id)?.then(call) ?? call())
-    registerPending(this.#byId, [id], changing)
-    registerPending(this.#addBlockers, [`id ${id}`], changing)
-    return changing
+  change<T>(id: string | undefined, call: () => Promise<T>): Promise<T> {
+    return this.#inTurn(() => {
+      if (id === undefined) return this.#track(call())
+      const changing = this.#track(this.#byId.get(id)?.then(call) ?? call())
+      registerPending(this.#byId, [id], changing)
+      registerPending(this.#addBlockers, [`id ${id}`], changing)
+      return changing
+    })
   }
 
-  async changeAll<T>(call: () => Promise<T>): Promise<T> {
-    const previousBarrier = this.#barrier
+  changeAll<T>(call: () => Promise<T>): Promise<T> {
+    const alone = async () => {
+      await Promise.allSettled(this.#trackedCalls)
+      await this.#adds.drained()
+      return call()
+    }
+    return this.#lineUp(alone, result => Promise.resolve(result))
+  }
+
+  #inTurn<T>(begin: () => Promise<T>): Promise<T> {
+    return this.#barrier === null ? begin() : this.#lineUp(async () => {}, begin)
+  }
+
+  /** Later calls wait for `hold` to end, but only for `begin` to be called. */
+  async #lineUp<Held, T>(hold: () => Promise<Held>, begin: (held: Held) => Promise<T>): Promise<T> {
+    const previous = this.#barrier
     const { promise, resolve } = Promise.withResolvers<void>()
     this.#barrier = promise
     try {
-      await previousBarrier
-      await Promise.allSettled(this.#trackedCalls)
-      await this.#adds.drained()
-      return await call()
+      await previous
+      return begin(await hold())
     } finally {
-      resolve()
-      // Let the calls that waited for this barrier run before any new call.
-      await promise
       if (this.#barrier === promise) this.#barrier = null
+      resolve()
     }
   }
 

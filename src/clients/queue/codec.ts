@@ -1,68 +1,102 @@
-/** Converts the value of a job to the bytes of a record, and back. */
-import { isUtf8 } from 'node:buffer'
-import { isUint8Array } from 'node:util/types'
+/** A queue's codec and schema: converts the value of a job to the bytes of a record, and back. */
+import { TidelogError } from '../../base/errors.ts'
+import type { Clock } from '../../io/clock.ts'
 import { usageError } from '../shared/arguments.ts'
-import { jsonText, parseJson } from '../shared/json.ts'
-import { type Bytes, bufferOf, textOf } from './transport.ts'
+import { Format, ownBytes } from '../shared/format.ts'
+import type { CodecContext, StandardSchema } from '../shared/format-types.ts'
+import { InvalidValueError, isInvalidRecordError } from '../shared/invalid-records.ts'
+import { andThen, isThenable, type Maybe } from '../shared/maybe-async.ts'
+import { type Bytes, bufferOf, type RecordContent } from './transport.ts'
 
+/** A `CodecContext`. */
+// biome-ignore lint/suspicious/noExplicitAny: functions such as `JSON.stringify` have a second parameter of their own.
+type Context = any
+
+/** Any codec of `tidelog/kafka` is one too. */
 export interface Codec<T, Encoded = T> {
-  encode(value: Encoded): string | Uint8Array
-  /** If this throws, the job's delivery counts as a failed attempt, as when a job handler throws. */
-  decode(bytes: Buffer): T
+  encode(value: Encoded, context: Context): Bytes | Promise<Bytes>
+  /** If this throws, the job's delivery counts as a failed attempt. With `InvalidRecordError`, the job is dead at once. */
+  decode(bytes: Buffer, context: Context): T | Promise<T>
 }
 
-/**
- * The internal form of a `Codec`. It also decodes strings, so that text received over HTTP need not be copied into a
- * buffer.
- */
-export interface ValueCodec<T> {
-  encode(value: T): Bytes
-  decode(bytes: Bytes): T
-}
+type Headers = RecordContent['headers']
 
-const builtIn: Readonly<Record<string, ValueCodec<unknown>>> = {
-  json: {
-    encode(value) {
-      const text = isUint8Array(value) ? undefined : jsonText(value)
-      if (text !== undefined) return text
-      const advice =
-        value === undefined ? 'A job without data needs null' : "For bytes, open the queue with codec: 'bytes'"
-      throw usageError(`The value of a job cannot be written as JSON. ${advice}.`)
-    },
-    decode: bytes => parseJson(validText(bytes).replace(/^\ufeff/, '')),
-  },
-  string: {
-    encode(value) {
-      if (typeof value === 'string') return checkedBytes(value, 'The value of a job')
-      throw usageError("With codec: 'string', the value of a job must be a string.")
-    },
-    decode: validText,
-  },
-  bytes: { encode: value => checkedBytes(value, 'The value of a job'), decode: bufferOf },
-}
+export class JobFormat<T> {
+  readonly #topic: string
+  readonly #format: Format
+  readonly #clock: Clock
+  readonly #timeoutMs: number
 
-export function codecOf<T>(codec: string | Codec<T> = 'json'): ValueCodec<T> {
-  if (typeof codec === 'string' && Object.hasOwn(builtIn, codec)) return builtIn[codec] as ValueCodec<T>
-  if (typeof codec === 'string' || typeof codec?.encode !== 'function' || typeof codec.decode !== 'function') {
-    throw usageError("codec must be 'json', 'string', 'bytes' or an object with the functions encode and decode.")
+  constructor(
+    { name, clock, timeoutMs }: { name: { topic: string }; clock: Clock; timeoutMs: number },
+    codec: string | Codec<T> = 'json',
+    schema?: StandardSchema,
+  ) {
+    this.#topic = name.topic
+    this.#format = new Format('codec', codec, schema)
+    this.#clock = clock
+    this.#timeoutMs = timeoutMs
   }
-  return {
-    encode: value => checkedBytes(codec.encode(value), 'What the codec returns'),
-    decode: bytes => codec.decode(bufferOf(bytes)),
+
+  /** The codec may add to the headers. */
+  encode(value: T, given: Headers): Maybe<Pick<RecordContent, 'value' | 'headers'>> {
+    if (value === undefined && this.#format.isJson) throw usageError('A job without data needs null as its value.')
+    if (isThenable(value)) throw usageError('The value of a job is a promise. Await it first.')
+    const headers = given.map(([name, bytes]): [string, Bytes | null] => [name, checkedHeader(name, bytes)])
+    const encoded = this.#inTime(this.#format.encode(value, new JobContext(this.#topic, headers)))
+    return andThen(encoded, bytes => ({
+      value: wellFormed(bytes),
+      headers: headers.map(([name, content]) => [name.toWellFormed(), checkedHeader(name, content)] as const),
+    }))
+  }
+
+  /** `isInvalid` tells the errors for which a retry is of no use. */
+  decode({ value, headers }: { readonly value: Bytes | null; readonly headers: Headers }): Maybe<T> {
+    if (value === null) throw new Error('it has no value')
+    const buffers = headers.map(([name, bytes]): [string, Buffer | null] => [
+      name,
+      bytes === null ? null : bufferOf(bytes),
+    ])
+    const bytes = typeof value === 'string' ? value : bufferOf(value)
+    return this.#inTime(this.#format.decode(bytes, new JobContext(this.#topic, buffers))) as Maybe<T>
+  }
+
+  /** A registry that never responds must not hold later calls, or a worker's slot, for ever. */
+  #inTime<R>(result: R | PromiseLike<R>): Maybe<R> {
+    if (!isThenable(result)) return result
+    return new Promise((resolve, reject) => {
+      const timer = this.#clock.setTimer(this.#timeoutMs, () =>
+        reject(new TidelogError('TIMED_OUT', `The codec or schema did not return within ${this.#timeoutMs} ms.`)),
+      )
+      Promise.resolve(result)
+        .then(resolve, reject)
+        .finally(() => timer.cancel())
+    })
   }
 }
 
-/**
- * Validates a key, value or header. A `Uint8Array` is copied, because it is sent later and the caller may reuse its
- * buffer.
- */
-export function checkedBytes(bytes: unknown, what: string): Bytes {
-  if (typeof bytes === 'string') return bytes.toWellFormed()
-  if (isUint8Array(bytes)) return Buffer.from(bytes)
-  throw usageError(`${what} must be a string or a Uint8Array.`)
+class JobContext<Value> implements CodecContext<Value> {
+  readonly topic: string
+  readonly isKey = false
+  readonly headers: CodecContext<Value>['headers']
+
+  constructor(topic: string, headers: CodecContext<Value>['headers']) {
+    this.topic = topic
+    this.headers = headers
+  }
+
+  /** Protobuf's `decode` takes a length in this place, and would return an empty message without an error. */
+  valueOf(): never {
+    throw usageError("A codec's second argument is a context. Leave it out, as in decode: bytes => Mail.decode(bytes).")
+  }
 }
 
-function validText(bytes: Bytes): string {
-  if (typeof bytes !== 'string' && !isUtf8(bytes)) throw new Error('the value is not UTF-8')
-  return textOf(bytes)
-}
+/** A value that is not JSON is retried like any that a codec cannot read: a worker with another codec may follow. */
+export const isInvalid = (error: unknown): boolean =>
+  error instanceof InvalidValueError ? error.rejectedBy === 'schema' : isInvalidRecordError(error)
+
+export const checkedBytes = (bytes: unknown, what: string): Bytes => wellFormed(ownBytes(bytes, what))
+
+const wellFormed = (bytes: Bytes) => (typeof bytes === 'string' ? bytes.toWellFormed() : bytes)
+const checkedHeader = (name: string, bytes: unknown) =>
+  bytes === null ? null : checkedBytes(bytes, `The header ${name}`)

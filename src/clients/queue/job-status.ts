@@ -3,7 +3,7 @@
 import { nameHeader } from '../../wire/queue-frames.ts'
 import type { FoundJob, ResultOf } from '../../wire/queue-operations.ts'
 import { parseJson } from '../shared/json.ts'
-import type { ValueCodec } from './codec.ts'
+import type { JobFormat } from './codec.ts'
 import { type Added, contentFromJson, headersAsText, type JobState, textOf, type UnfinishedState } from './transport.ts'
 
 export interface JobSummary<T> extends Added {
@@ -16,7 +16,7 @@ export interface JobSummary<T> extends Added {
   /** When a delayed job is due, or when the lock of a locked one ends. */
   readonly untilMs: number | null
   readonly timestampMs: number | null
-  /** Undefined if the codec cannot decode it. A job that has ended has its record only with `keepHistory`. */
+  /** Undefined if the codec or schema refuses it. A job that has ended has its record only with `keepHistory`. */
   readonly value: T | undefined
   readonly key: string | null
   readonly headers: Readonly<Record<string, string | null>>
@@ -61,7 +61,7 @@ export interface JobPage<T, J = JobSummary<T>> {
 
 type ListedJob = Omit<ResultOf<'jobs'>['jobs'][number], 'untilMs'> & Pick<FoundJob, 'untilMs'>
 
-export function summaryOf<T>(codec: ValueCodec<T>, state: JobState, job: ListedJob): JobSummary<T> {
+export async function summaryOf<T>(format: JobFormat<T>, state: JobState, job: ListedJob): Promise<JobSummary<T>> {
   const { partition, offset, timestampMs, key, value, headers: given } = contentFromJson(job)
   const headers = headersAsText(given)
   return {
@@ -74,24 +74,28 @@ export function summaryOf<T>(codec: ValueCodec<T>, state: JobState, job: ListedJ
     lastError: job.error,
     untilMs: job.untilMs || null,
     timestampMs,
-    value: decoded(value, codec.decode),
+    value: await decoded({ value, headers: given }, record => format.decode(record)),
     key: key === null ? null : textOf(key),
     headers,
   }
 }
 
-export function statusOf<T>(codec: ValueCodec<T>, id: string | null, job: FoundJob): JobStatus<T> {
+export async function statusOf<T>(format: JobFormat<T>, id: string | null, job: FoundJob): Promise<JobStatus<T>> {
   const content = job.record ?? { key: null, value: null, headers: [] }
-  const [progress, result] = [decoded(job.progress, parseJson), decoded(job.result, parseJson)]
+  const progress = await decoded(job.progress, parseJson)
+  const result = await decoded(job.result, parseJson)
   const { name = null, startedAtMs = null, endedAtMs } = job
   const history = endedAtMs !== undefined && { name, startedAtMs, endedAtMs }
-  return { ...summaryOf(codec, job.state, { ...job, ...content }), id, progress, result, ...history }
+  return { ...(await summaryOf(format, job.state, { ...job, ...content })), id, progress, result, ...history }
 }
 
 /** A malformed job must not hide its page, or keep a program from finding and cancelling it. */
-function decoded<From, To>(encoded: From | null, decode: (encoded: From) => To): To | undefined {
+async function decoded<From, To>(
+  encoded: From | null,
+  decode: (encoded: From) => To | Promise<To>,
+): Promise<To | undefined> {
   try {
-    return encoded === null ? undefined : decode(encoded)
+    return encoded === null ? undefined : await decode(encoded)
   } catch {
     return undefined
   }

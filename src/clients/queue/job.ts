@@ -1,9 +1,8 @@
 /** One delivery of a record to this program. */
-import { asError, TidelogError } from '../../base/errors.ts'
+import { TidelogError } from '../../base/errors.ts'
 import { nameHeader } from '../../wire/queue-frames.ts'
 import { checkOptions, durationMs, usageError } from '../shared/arguments.ts'
 import { errorText } from '../shared/error-text.ts'
-import type { ValueCodec } from './codec.ts'
 import { progressText, resultText } from './job-reports.ts'
 import type { JobLock, JobLockTracker } from './locks.ts'
 import {
@@ -11,7 +10,6 @@ import {
   type Acknowledgement,
   type Bytes,
   bufferOf,
-  type Delivery,
   headersAsText,
   textOf,
 } from './transport.ts'
@@ -316,17 +314,6 @@ export class LockedJob<T> implements Job<T> {
       this.#locks.trackAgain(this.#lock)
     }
     throw error
-  }
-}
-
-/** Throws `CORRUPT` if the record has no value or the codec cannot decode it. */
-export function decodeValue<T>(codec: ValueCodec<T>, topic: string, { value, partition, offset }: Delivery): T {
-  try {
-    if (value === null) throw new Error('it has no value')
-    return codec.decode(value)
-  } catch (error) {
-    const message = `The record at offset ${offset} of ${topic}-${partition} cannot be decoded: ${asError(error).message}`
-    throw new TidelogError('CORRUPT', message, error)
   }
 }
 

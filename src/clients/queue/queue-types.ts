@@ -1,5 +1,6 @@
 /** The types of the queue API for programs. A queue is a share group on a topic. See docs/queues.md. */
 
+import type { StandardSchema } from '../shared/format-types.ts'
 import type { Codec } from './codec.ts'
 import type { IdleOptions } from './idle.ts'
 import type { Job } from './job.ts'
@@ -35,6 +36,8 @@ export interface QueueOptions<T, Encoded = T> extends QueueSettings {
   readonly group?: string
   /** How values are stored. `json` by default. */
   readonly codec?: 'json' | 'string' | 'bytes' | Codec<T, Encoded>
+  /** Checks each value when it is added and when it is delivered. Handlers get its result. A job that it rejects is dead at once. */
+  readonly schema?: StandardSchema<unknown, T>
   /** How long a call is retried while no broker can serve it. 30 seconds by default. */
   readonly timeoutMs?: number
   /**
@@ -107,6 +110,11 @@ export interface OpenQueue {
       readonly onError?: ErrorListener<unknown, NamedJob<NoInfer<Jobs>>>
     },
   ): Promise<NamedQueue<Jobs>>
+  <Output, Input = Output>(
+    topic: string,
+    options: Omit<QueueOptions<NoInfer<Output>>, 'codec' | 'schema'> &
+      Pick<QueueOptions<unknown>, 'codec'> & { readonly schema: StandardSchema<Input, Output> },
+  ): Promise<Queue<Output, Input>>
   (topic: string, options: QueueOptions<string> & { readonly codec: 'string' }): Promise<Queue<string>>
   (topic: string, options: QueueOptions<Uint8Array> & { readonly codec: 'bytes' }): Promise<Queue<Uint8Array>>
   // With one type parameter, an `encode` such as `JSON.stringify` would hide the type that `decode` returns.
@@ -156,7 +164,8 @@ export interface NamedQueue<Jobs>
   schedule(name: string, timing: Timing, job: JobContent<unknown> & Addable<Jobs> & JobOptions): Promise<Scheduled>
 }
 
-export interface Queue<T> extends AsyncDisposable, Adding<NewJob<T>> {
+/** `Input` differs from `T` if the schema transforms values: `add` takes the one, and handlers get the other. */
+export interface Queue<T, Input = T> extends AsyncDisposable, Adding<NewJob<Input>> {
   readonly topic: string
   readonly group: string
   /**
@@ -210,7 +219,7 @@ export interface Queue<T> extends AsyncDisposable, Adding<NewJob<T>> {
    * Creates or replaces a schedule of the topic. The cluster adds the job at each tick, also while no program runs. Any
    * number of programs may call this at each start.
    */
-  schedule(name: string, timing: Timing, job: JobContent<T> & JobOptions): Promise<Scheduled>
+  schedule(name: string, timing: Timing, job: JobContent<Input> & JobOptions): Promise<Scheduled>
   /** The topic's schedules, by name. */
   schedules(): Promise<Schedule[]>
   /** Resolves with false if there is no such schedule. The jobs that it has added stay. */

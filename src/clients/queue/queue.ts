@@ -2,7 +2,7 @@
 
 import { randomUUID } from 'node:crypto'
 import { isDate } from 'node:util/types'
-import { TidelogError } from '../../base/errors.ts'
+import { asError, TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { fakedNowMs } from '../../platform/real-time.ts'
@@ -10,12 +10,13 @@ import { delayHeader, nameHeader } from '../../wire/queue-frames.ts'
 import type { BodyOf, Control } from '../../wire/queue-operations.ts'
 import { checkOptions, durationMs, flag, nameOf, oneOf, usageError, wholeNumber } from '../shared/arguments.ts'
 import { errorText } from '../shared/error-text.ts'
+import { andThen, type Maybe, mapInOrder } from '../shared/maybe-async.ts'
 import { withTraceHeaders } from '../shared/tracing.ts'
 import { jobId, jobName, jobOptionsIn, parseJobPosition } from './arguments.ts'
 import { CallOrder } from './call-order.ts'
-import { checkedBytes, codecOf, type ValueCodec } from './codec.ts'
+import { checkedBytes, isInvalid, JobFormat } from './codec.ts'
 import { type IdleOptions, idleTimeoutMsDefault, untilIdle } from './idle.ts'
-import { decodeValue, type Job, LockedJob } from './job.ts'
+import { type Job, LockedJob } from './job.ts'
 import { JobBatcher } from './job-batcher.ts'
 import { JobFetcher, takeMax } from './job-fetcher.ts'
 import { JobLookups, type ResultOptions, unfinishedStates } from './job-lookups.ts'
@@ -45,7 +46,6 @@ import type {
 import { CallLimiter, type QueueDeps, retrying } from './retries.ts'
 import type {
   Added,
-  Bytes,
   CancelOutcome,
   JobOptions,
   OutgoingRecord,
@@ -87,7 +87,7 @@ const settingNames = [
   'keepResultsMs',
   'keepHistory',
 ]
-const optionNames = ['group', 'named', 'codec', 'timeoutMs', 'onError', ...settingNames]
+const optionNames = ['group', 'named', 'codec', 'schema', 'timeoutMs', 'onError', ...settingNames]
 const contentFieldNames = ['name', 'value', 'key', 'headers']
 const jobOptionNames = ['priority', 'attempts', 'backoffMs']
 const addOptionNames = ['id', 'generateId', 'ifUnfinished', 'delayMs', 'at', ...jobOptionNames]
@@ -104,7 +104,7 @@ export interface QueueHost {
 export function queueOpener({ transport, clock = nodeClock, open = new OpenQueues() }: QueueHost): OpenQueue {
   const openQueue = async <T>(topic: string, options: QueueOptions<T> & { readonly named?: boolean } = {}) => {
     checkOptions(options, optionNames, 'queue()')
-    const { group = topic, named, codec, timeoutMs = timeoutMsDefault, onError, ...settings } = options
+    const { group = topic, named, codec, schema, timeoutMs = timeoutMsDefault, onError, ...settings } = options
     if (settings.keyConcurrency != null) wholeNumber('keyConcurrency', settings.keyConcurrency, 0)
     // JSON would turn NaN and Infinity into null, which leaves a setting unchanged.
     for (const [setting, value] of Object.entries(settings))
@@ -113,7 +113,8 @@ export function queueOpener({ transport, clock = nodeClock, open = new OpenQueue
     const name = { topic: nameOf('topic', topic), group: nameOf('group', group) }
     const report = (error: unknown) => queue.report(error)
     const deps = { name, transport: transport(durationMs('timeoutMs', timeoutMs, 1), report), clock, timeoutMs }
-    const queue: OpenedQueue<T> = new OpenedQueue(deps, codecOf(codec), onError, open, flag('named', named))
+    const format = new JobFormat(deps, codec, schema)
+    const queue: OpenedQueue<T> = new OpenedQueue(deps, format, onError, open, flag('named', named))
     // Null changes nothing. It makes a broker refuse that is too old for this client, because it lacks the field.
     const body = { topic: name.topic, ...settings, keyConcurrency: settings.keyConcurrency ?? (null as never) }
     await retrying(deps, () => deps.transport.control(name.group, 'setup', body))
@@ -127,7 +128,7 @@ class OpenedQueue<T> implements Queue<T> {
   readonly topic: string
   readonly group: string
   readonly #deps: QueueDeps
-  readonly #codec: ValueCodec<T>
+  readonly #format: JobFormat<T>
   readonly #openQueues: OpenQueues
   readonly #callOrder: CallOrder
   readonly #limiter = new CallLimiter()
@@ -148,7 +149,7 @@ class OpenedQueue<T> implements Queue<T> {
 
   constructor(
     deps: QueueDeps,
-    codec: ValueCodec<T>,
+    format: JobFormat<T>,
     onError: ErrorListener<T> | undefined,
     openQueues: OpenQueues,
     isNamed: boolean,
@@ -156,7 +157,7 @@ class OpenedQueue<T> implements Queue<T> {
     this.topic = deps.name.topic
     this.group = deps.name.group
     this.#deps = deps
-    this.#codec = codec
+    this.#format = format
     this.#openQueues = openQueues
     this.#callOrder = new CallOrder(new JobBatcher(deps))
     this.#isNamed = isNamed
@@ -169,7 +170,9 @@ class OpenedQueue<T> implements Queue<T> {
       onError,
       locks: this.#locks,
       take: (max, signal) => this.#fetcher.take(max, Number.POSITIVE_INFINITY, signal),
-      open: (lock, report) => this.#toJob(lock, report),
+      decode: lock => format.decode(lock.delivery),
+      open: (lock, value, report) => new LockedJob(this.topic, value, lock, this.#locks, report),
+      refuse: (lock, cause, report) => this.#refuse(lock, cause, report),
     }
   }
 
@@ -179,9 +182,9 @@ class OpenedQueue<T> implements Queue<T> {
     checkOptions(options, addOptionNames, 'add()')
     const isList = Array.isArray(jobs)
     if (isList && options.id !== undefined) throw usageError('Give each job of a list its own id.')
-    const given: readonly NewJob<T>[] = isList ? jobs : [jobs]
-    const records = given.map(job => this.#recordOf(job, options))
-    const added = await this.#callOrder.add(records)
+    const given: readonly NewJob<T>[] = isList ? [...jobs] : [jobs]
+    const records: OutgoingRecord[] = []
+    const added = await this.#callOrder.add(mapInOrder(given, job => this.#recordOf(job, options), records))
     added.forEach((job, at) => {
       if (options.generateId || given[at]?.generateId) Object.assign(job, { id: records[at]?.id })
     })
@@ -226,7 +229,7 @@ class OpenedQueue<T> implements Queue<T> {
   async get(id: string): Promise<JobStatus<T> | null> {
     await this.#waitForEarlierCalls(jobId(id))
     const job = await this.#jobLookups.find(id)
-    return job && statusOf(this.#codec, id, job)
+    return job && statusOf(this.#format, id, job)
   }
 
   async result<Result>(id: string, options: ResultOptions = {}): Promise<Result> {
@@ -245,7 +248,7 @@ class OpenedQueue<T> implements Queue<T> {
     const body = { topic: this.topic, state, ...parsePage(options) }
     await this.#waitForEarlierCalls()
     const { jobs, next } = await this.#control('jobs', body)
-    return { jobs: jobs.map(job => summaryOf(this.#codec, state, job)), next }
+    return { jobs: await Promise.all(jobs.map(job => summaryOf(this.#format, state, job))), next }
   }
 
   async history(options: HistoryOptions = {}): Promise<HistoryPage<T>> {
@@ -254,7 +257,8 @@ class OpenedQueue<T> implements Queue<T> {
     const state = options.state === undefined ? undefined : oneOf('state', options.state, ['completed', 'dead'])
     const name = options.name === undefined ? undefined : jobName(options.name)
     const { jobs, next } = await this.#control('history', { topic: this.topic, state, name, ...parsePage(options) })
-    return { jobs: jobs.map(job => statusOf(this.#codec, job.id ?? null, job) as EndedJob<T>), next }
+    const ended = await Promise.all(jobs.map(job => statusOf(this.#format, job.id ?? null, job)))
+    return { jobs: ended as EndedJob<T>[], next }
   }
 
   async retryDead(...given: readonly (string | Added)[]): Promise<RetriedJobs> {
@@ -314,11 +318,13 @@ class OpenedQueue<T> implements Queue<T> {
     nameOf('schedule', name)
     checkOptions(timing, ['cron', 'timeZone', 'everyMs', 'skipIfUnfinished'], 'The timing of a schedule')
     checkJob(job, [...contentFieldNames, ...jobOptionNames], 'The job of a schedule')
-    // Leave out the caller's trace headers, or the job of every tick would continue that trace.
-    const content = { ...this.#contentOf(job, job.headers), ...jobOptionsIn(job) }
+    const jobOptions = jobOptionsIn(job)
     const { skipIfUnfinished, ...ticks } = timing
     const sent = flag('skipIfUnfinished', skipIfUnfinished) ? { ...ticks, skipWhileUnfinishedIn: this.group } : ticks
-    return this.#callWithRetries(transport => transport.schedule(this.topic, name, sent, content))
+    // Leave out the caller's trace headers, or the job of every tick would continue that trace.
+    return andThen(this.#contentOf(job, job.headers), content =>
+      this.#callWithRetries(transport => transport.schedule(this.topic, name, sent, { ...content, ...jobOptions })),
+    )
   }
 
   schedules(): Promise<Schedule[]> {
@@ -399,19 +405,22 @@ class OpenedQueue<T> implements Queue<T> {
     if (this.#callOrder.isBusy && untilMs <= clock.monotonicMs()) await this.#callOrder.waitForEarlierCalls()
     for (;;) {
       const locks = await this.#fetcher.take(() => max, untilMs - clock.monotonicMs(), signal)
+      const values = await Promise.allSettled(locks.map(async lock => this.#source.decode(lock)))
       if (this.#closing === null) await this.#locks.renewIfNearExpiry(locks)
       // `close` releases these jobs, so the caller must not start them.
       if (this.#closing !== null) return []
-      const jobs = locks.flatMap(lock => {
-        if (this.#locks.isSurelyHeld(lock)) return this.#toJob(lock, report) ?? []
-        this.#locks.releaseUncounted(lock).catch(report)
+      const jobs = locks.flatMap((lock, at) => {
+        const decoded = values[at] as PromiseSettledResult<T>
+        if (!this.#locks.isSurelyHeld(lock)) this.#locks.releaseUncounted(lock).catch(report)
+        else if (decoded.status === 'rejected') this.#refuse(lock, decoded.reason, report).catch(report)
+        else return this.#source.open(lock, decoded.value, report)
         return []
       })
       if (jobs.length > 0 || locks.length === 0 || clock.monotonicMs() >= untilMs) return jobs
     }
   }
 
-  #recordOf(job: NewJob<T>, options: AddOptions): OutgoingRecord {
+  #recordOf(job: NewJob<T>, options: AddOptions): Maybe<OutgoingRecord> {
     checkJob(job, jobFieldNames, 'A job')
     const { id = options.id, ifUnfinished = options.ifUnfinished } = job
     if (ifUnfinished !== undefined) {
@@ -419,17 +428,17 @@ class OpenedQueue<T> implements Queue<T> {
       if (id === undefined) throw usageError('A job with ifUnfinished needs an id of your own.')
     }
     const { priority, attempts, backoffMs } = jobOptionsIn(job, options)
-    const { key, value, headers } = this.#contentOf(job, withTraceHeaders(job.headers))
     const when = job.delayMs === undefined && job.at === undefined ? options : job
     const delayMs = this.#delayOf(when)
     const isGenerated = flag('generateId', job.generateId ?? options.generateId) && id === undefined
     const atMs = when.at !== undefined && fakedNowMs() === null ? Math.max(when.at.getTime(), 0) : undefined
-    return {
+    const isDelayed = (when.delayMs ?? when.at) !== undefined
+    return andThen(this.#contentOf(job, withTraceHeaders(job.headers)), ({ key, value, headers }) => ({
       key,
       value,
       // An explicit delay drops a delay header copied from another job. A delay of 0 is not sent, so the broker would
       // otherwise obey that header.
-      headers: (when.delayMs ?? when.at) === undefined ? headers : headers.filter(([name]) => name !== delayHeader),
+      headers: isDelayed ? headers.filter(([name]) => name !== delayHeader) : headers,
       id: isGenerated ? randomUUID() : id === undefined ? undefined : jobId(id),
       delayMs,
       atMs,
@@ -437,18 +446,13 @@ class OpenedQueue<T> implements Queue<T> {
       priority,
       attempts,
       backoffMs,
-    }
+    }))
   }
 
-  #contentOf({ name, key = null, value }: JobContent<T>, given: JobContent<T>['headers']): RecordContent {
+  #contentOf({ name, key = null, value }: JobContent<T>, given: JobContent<T>['headers']): Maybe<RecordContent> {
     const headers = name != null || this.#isNamed ? { ...given, [nameHeader]: jobName(name) } : given
-    const headerOf = ([name, bytes]: [string, Bytes | null]) =>
-      [name.toWellFormed(), bytes === null ? null : checkedBytes(bytes, `The header ${name}`)] as const
-    return {
-      key: key === null ? null : checkedBytes(key, 'The key of a job'),
-      value: this.#codec.encode(value),
-      headers: headers === undefined ? [] : Object.entries(headers).map(headerOf),
-    }
+    const ownKey = key === null ? null : checkedBytes(key, 'The key of a job')
+    return andThen(this.#format.encode(value, Object.entries(headers ?? {})), encoded => ({ key: ownKey, ...encoded }))
   }
 
   #delayOf({ delayMs, at }: AddOptions): number {
@@ -458,19 +462,18 @@ class OpenedQueue<T> implements Queue<T> {
     return Math.max(Math.ceil(at.getTime() - (fakedNowMs() ?? this.#deps.clock.nowMs())), 0)
   }
 
-  /**
-   * Turns a locked record into a job. A record that cannot be decoded is released as a failed attempt, so that it
-   * eventually runs out of attempts.
-   */
-  #toJob(lock: JobLock, report: (error: unknown, job?: Job<T>) => void): LockedJob<T> | null {
-    const { delivery } = lock
-    try {
-      return new LockedJob(this.topic, decodeValue(this.#codec, this.topic, delivery), lock, this.#locks, report)
-    } catch (error) {
-      report(error)
-      this.#locks.finish(lock, { receipt: delivery.receipt, type: 'release', error: errorText(error) }).catch(report)
-      return null
-    }
+  /** Ends the delivery of a record that cannot be decoded. Unless it is invalid, that counts as a failed attempt. */
+  #refuse(lock: JobLock, cause: unknown, report: (error: unknown) => void): Promise<unknown> {
+    const { partition, offset, receipt } = lock.delivery
+    const message = `The record at offset ${offset} of ${this.topic}-${partition} cannot be decoded: ${asError(cause).message}`
+    const isDead = isInvalid(cause)
+    const error = new TidelogError(
+      isDead ? 'INVALID_RECORD' : 'CORRUPT',
+      message,
+      isDead ? (cause as Error).cause : cause,
+    )
+    report(error)
+    return this.#locks.finish(lock, { receipt, type: isDead ? 'reject' : 'release', error: errorText(error) })
   }
 }
 

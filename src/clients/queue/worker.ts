@@ -8,6 +8,7 @@ import type { Clock, Timer } from '../../io/clock.ts'
 import { keepAlive, nextIteration, setImmediate } from '../../platform/real-time.ts'
 import { sharingJobsMax } from '../../wire/queue-frames.ts'
 import { checkOptions, durationMs, flag, usageError, wholeNumber } from '../shared/arguments.ts'
+import type { Maybe } from '../shared/maybe-async.ts'
 import { runInTrace } from '../shared/tracing.ts'
 import type { Failure, Job, JobEnd, LockedJob } from './job.ts'
 import { takeMax } from './job-fetcher.ts'
@@ -80,11 +81,10 @@ export interface JobSource<T> {
   readonly onError: ErrorListener<T> | undefined
   readonly locks: JobLockTracker
   take(max: () => number, signal: AbortSignal): Promise<readonly JobLock[]>
-  /**
-   * Turns a delivered record into a job. If the record cannot be decoded, reports the error, releases the record and
-   * returns null.
-   */
-  open(lock: JobLock, report: (error: unknown, job?: Job<T>) => void): LockedJob<T> | null
+  decode(lock: JobLock): Maybe<T>
+  open(lock: JobLock, value: T, report: (error: unknown, job?: Job<T>) => void): LockedJob<T>
+  /** Reports and acknowledges a record for which `decode` has failed. */
+  refuse(lock: JobLock, cause: unknown, report: (error: unknown) => void): Promise<unknown>
 }
 
 const callbackOptionNames = ['onCompleted', 'onDead', 'backoff'] as const
@@ -113,6 +113,8 @@ export class RunningWorker<T> implements Worker {
   #isPaused = false
   readonly #stopDeadline = Promise.withResolvers<void>()
   readonly #running = new Set<LockedJob<T>>()
+  /** The jobs that wait for an asynchronous codec or schema. Each has its slot. */
+  readonly #decoding = new Set<JobLock>()
   readonly #sharesSyncs: boolean
   /** The acknowledgements that the broker has not confirmed yet, or whose hook is still running. */
   #unconfirmedCount = 0
@@ -251,7 +253,11 @@ export class RunningWorker<T> implements Worker {
     const baseLimit = 2 * this.#concurrency
     const heldAtBroker = this.#source.locks.isRetrying ? 0 : this.#sharedSyncCount
     const jobsMax = Math.max(baseLimit, Math.min(baseLimit + heldAtBroker, sharingJobsMax))
-    return Math.min(this.#concurrency, jobsMax - this.#unconfirmedCount) - this.#running.size
+    return Math.min(this.#concurrency, jobsMax - this.#unconfirmedCount) - this.#usedSlots
+  }
+
+  get #usedSlots(): number {
+    return this.#running.size + this.#decoding.size
   }
 
   /**
@@ -260,12 +266,12 @@ export class RunningWorker<T> implements Worker {
    */
   #mayShareSync(): boolean {
     const hasCapacity =
-      2 * this.#concurrency < sharingJobsMax && this.#unconfirmedCount + this.#running.size + 1 < sharingJobsMax
+      2 * this.#concurrency < sharingJobsMax && this.#unconfirmedCount + this.#usedSlots + 1 < sharingJobsMax
     return this.#sharesSyncs && hasCapacity && !this.#isStopping
   }
 
   #isBusy(): boolean {
-    return this.#running.size + this.#unconfirmedCount > 0
+    return this.#usedSlots + this.#unconfirmedCount > 0
   }
 
   #waitForChange(): Promise<void> {
@@ -332,11 +338,11 @@ export class RunningWorker<T> implements Worker {
    * lowered.
    */
   #canStart(lock: JobLock): boolean {
-    return this.#abortReason === null && !this.#isPaused && !lock.isAborted && this.#running.size < this.#concurrency
+    return this.#abortReason === null && !this.#isPaused && !lock.isAborted && this.#usedSlots < this.#concurrency
   }
 
   #startJob(lock: JobLock): void {
-    if (!this.#canStart(lock) || !this.#source.locks.isSurelyHeld(lock)) {
+    if (!this.#mayRun(lock)) {
       this.#releaseUncounted(lock)
       return
     }
@@ -345,8 +351,34 @@ export class RunningWorker<T> implements Worker {
       void this.#awaitConfirmation(passOn(this.#source.topic, lock, this.#source.locks, this.#handlers))
       return
     }
-    const job = this.#source.open(lock, (error, job) => this.#report(error, job))
-    if (job !== null) void this.#runJob(job, handler)
+    void this.#decodeAndRun(lock, handler)
+  }
+
+  /** Without an asynchronous codec or schema, the handler starts within this call. */
+  async #decodeAndRun(lock: JobLock, handler: Handler<T>): Promise<void> {
+    const report = (error: unknown, job?: Job<T>) => this.#report(error, job)
+    let value: Maybe<T> | undefined
+    let failure: Failure | null = null
+    let hasWaited = false
+    try {
+      value = this.#source.decode(lock)
+      if (value instanceof Promise) {
+        hasWaited = true
+        this.#decoding.add(lock)
+        value = await value
+      }
+    } catch (error) {
+      failure = { error }
+    }
+    // An abort has released the job already.
+    if (hasWaited && !this.#decoding.delete(lock)) return
+    if (failure !== null) return this.#awaitConfirmation(this.#source.refuse(lock, failure.error, report))
+    if (hasWaited && !this.#mayRun(lock)) return this.#releaseUncounted(lock)
+    void this.#runJob(this.#source.open(lock, value as T, report), handler)
+  }
+
+  #mayRun(lock: JobLock): boolean {
+    return this.#canStart(lock) && this.#source.locks.isSurelyHeld(lock)
   }
 
   #releaseUncounted(lock: JobLock): void {
@@ -456,6 +488,8 @@ export class RunningWorker<T> implements Worker {
     this.#isStopping = true
     this.#takeController.abort()
     for (const job of this.#running) job.abort(reason)
+    for (const lock of this.#decoding) this.#releaseUncounted(lock)
+    this.#decoding.clear()
     this.#wakeMainLoop?.()
   }
 

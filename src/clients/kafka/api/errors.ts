@@ -1,6 +1,8 @@
 /** The client's errors. Each is a `TidelogError`, whose `code` says what kind of failure it is. */
 import { type ErrorCode, TidelogError } from '../../../base/errors.ts'
 
+export { InvalidRecordError, isInvalidRecordError } from '../../shared/invalid-records.ts'
+
 export interface ErrorDetails {
   readonly brokerError?: string | undefined
   readonly reason?: string | undefined
@@ -28,22 +30,6 @@ export class KafkaError extends TidelogError {
     this.partition = details.partition
     this.offset = details.offset
   }
-}
-
-/** A handler or codec throws this for a record that no retry can help. The consumer then treats it as an invalid one. */
-export class InvalidRecordError extends TidelogError {
-  constructor(message: string, options: { readonly cause?: unknown } = {}) {
-    super('INVALID_RECORD', message, options.cause)
-  }
-}
-
-/**
- * Also knows the error of another copy of the package, which a library may bring. The code alone is not enough: a
- * handler's own `produce` or `read` may fail with it, which says nothing about the handler's record.
- */
-export function isInvalidRecordError(error: unknown): boolean {
-  const thrown = Object(error)
-  return 'exitCode' in thrown && thrown.code === 'INVALID_RECORD' && !('brokerError' in thrown)
 }
 
 /** What became of one record of a failed call. An `unknown` record may be in the topic, or may still arrive there. */

@@ -1,9 +1,10 @@
 /** The public types of `tidelog/kafka`. docs/kafka-client.md is the guide. */
 import type { ConnectionOptions } from 'node:tls'
+import type { Bytes, Codec, StandardSchema } from '../../shared/format-types.ts'
 import type { Administration, CallOptions, PartitionOffsets } from './admin-types.ts'
 
-/** A string is encoded as UTF-8. */
-export type Bytes = string | Uint8Array
+export type { Bytes, Codec, CodecContext, SchemaResult, StandardSchema } from '../../shared/format-types.ts'
+
 export type Compression = 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
 
 export interface ConnectOptions {
@@ -167,36 +168,6 @@ export interface TopicOptions<Value = unknown, Key = string> {
   /** Replaces the connection's. */
   readonly compression?: Compression
 }
-
-/** Converts keys or values to bytes and back. It never sees null. If `decode` throws, a consumer retries the record. */
-export interface Codec<T> {
-  encode(value: T, context: CodecContext<Bytes>): Bytes | Promise<Bytes>
-  decode(bytes: Buffer, context: CodecContext<Buffer>): T | Promise<T>
-}
-
-export interface CodecContext<Value> {
-  readonly topic: string
-  readonly isKey: boolean
-  /** The record's headers. `encode` may add to them. */
-  readonly headers: [name: string, value: Value | null][]
-}
-
-/** A validator of Zod, Valibot, ArkType or any other library that implements https://standardschema.dev. */
-export interface StandardSchema<Input = unknown, Output = Input> {
-  readonly '~standard': {
-    readonly validate: (value: unknown) => SchemaResult<Output> | Promise<SchemaResult<Output>>
-    readonly types?: { readonly input: Input; readonly output: Output } | undefined
-  }
-}
-
-export type SchemaResult<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | {
-      readonly issues: readonly {
-        readonly message: string
-        readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
-      }[]
-    }
 
 /** `Input` differs from `Value` if the schema transforms values: producers give the one, and consumers get the other. */
 export interface Topic<Value = unknown, Key = string, Input = Value> extends TopicPattern<Value, Key> {

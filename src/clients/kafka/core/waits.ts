@@ -4,8 +4,7 @@ import { onAbort } from '../../../base/on-abort.ts'
 import type { Clock, Timer } from '../../../io/clock.ts'
 import type { Host } from '../api/host.ts'
 
-export const isThenable = <T>(value: T | PromiseLike<T>): value is PromiseLike<T> =>
-  typeof (value as PromiseLike<T> | undefined)?.then === 'function'
+export { isThenable, mapInOrder } from '../../shared/maybe-async.ts'
 
 /** Resolves after `ms`, or when the signal aborts. */
 export function pause(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
@@ -104,23 +103,3 @@ export function coalesced(host: Host, task: () => void): () => void {
 
 /** How long handlers and readers run before sockets and timers get a turn. Heartbeats depend on those. */
 export const sliceMs = 20
-
-/** Maps one item at a time into `results`, and returns a promise only if `map` does. */
-export function mapInOrder<T, R>(
-  items: readonly T[],
-  map: (item: T) => R | Promise<R>,
-  results: R[] = [],
-): R[] | Promise<R[]> {
-  for (const item of items) {
-    const result = map(item)
-    if (result instanceof Promise) return mapRest(items, map, results, result)
-    results.push(result)
-  }
-  return results
-}
-
-async function mapRest<T, R>(items: readonly T[], map: (item: T) => R | Promise<R>, results: R[], first: Promise<R>) {
-  results.push(await first)
-  for (const item of items.slice(results.length)) results.push(await map(item))
-  return results
-}
