@@ -47,7 +47,7 @@ const bytesPerMsMin = 16
 const idleMsMax = 200_000
 const loginMsMin = 100
 /** A longer throttle time is not believed. The next response says if more remains. */
-const throttleMsMax = 600_000
+export const throttleMsMax = 600_000
 
 export class Connection {
   readonly #deps: ConnectionDeps

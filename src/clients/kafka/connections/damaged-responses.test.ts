@@ -18,6 +18,7 @@ import { damaged } from '../testing/damage.ts'
 import { account, requireLogins } from '../testing/logins.ts'
 import { range } from '../testing/produce.ts'
 import { type Rig, rigged } from '../testing/rig.ts'
+import { throttleMsMax } from './connection.ts'
 import { requests } from './requests.ts'
 
 const timeoutMs = 3000
@@ -59,7 +60,9 @@ async function run(rig: Rig, random: Prng, target: Api | null): Promise<number> 
   const transactional =
     target !== null && /Txn|InitProducerId/.test(target.name) && (target !== apis.initProducerId || random.chance(0.5))
   const transactions = transactional && { transactionalId: 'x', transactionTimeoutMs: 2000 }
-  const group = target === apis.consumerGroupHeartbeat ? { protocol: 'consumer' as const } : { sessionTimeoutMs: 6000 }
+  const group = target?.name.startsWith('ConsumerGroup')
+    ? { protocol: 'consumer' as const }
+    : { sessionTimeoutMs: 6000 }
   const kafka = rig.connect({ timeoutMs, requestTimeoutMs: 1000, compression, onError, ...login, ...transactions })
   const topic = kafka.topic<string>('t')
   const toEach = (value: string) => range(2).map(partition => ({ value, partition }))
@@ -95,6 +98,8 @@ async function run(rig: Rig, random: Prng, target: Api | null): Promise<number> 
     if (transactional) calls.push(kafka.transaction(tx => tx.produce(topic, toEach('early'))).catch(onError))
     if (round % 3 === 1) calls.push(inTime(collect(topic.read({ signal: reading.signal }), String)))
     if (round % 4 === 1) calls.push(inTime(kafka.createTopic(`new-${round}`)))
+    if (round % 4 === 2) calls.push(inTime(kafka.deleteTopic(`new-${round - 1}`)))
+    if (round === 6) calls.push(inTime(kafka.lag('g')), inTime(topic.partitions()))
     if (round === 2) consumers.push(consume('static'))
     // A static member that comes back asks for the group's description.
     if (round === 4)
@@ -112,7 +117,7 @@ async function run(rig: Rig, random: Prng, target: Api | null): Promise<number> 
     heal()
     await Promise.all(calls)
     // A response may have asked the client to wait this long.
-    await topic.produce(toEach('late'), { timeoutMs: 250_000 })
+    await topic.produce(toEach('late'), { timeoutMs: throttleMsMax + 60_000 })
     const values = await collect(topic.read(), ({ value }) => value)
     assert.equal(values.filter(value => value === 'late').length, 2)
     // No client can tell that a well-formed response has left partitions out of its share. The next rebalance mends that.
@@ -124,7 +129,7 @@ async function run(rig: Rig, random: Prng, target: Api | null): Promise<number> 
       await rig.sleep(10_000)
     }
     const isOver = () => handled.has('last') || consumers.at(-1)?.status.state === 'stopped'
-    for (const untilMs = rig.nowMs + 300_000; !isOver(); await rig.sleep(2000)) {
+    for (const untilMs = rig.nowMs + throttleMsMax + 60_000; !isOver(); await rig.sleep(2000)) {
       assert.ok(rig.nowMs < untilMs, `the consumer is stuck: ${errors.at(-1)}`)
       await topic.produce(toEach('last'))
     }

@@ -36,8 +36,6 @@ function fieldsOf(value: unknown): (readonly [owner: Fields, name: string])[] {
 
 function damagedValue(name: string, value: unknown, random: Prng): unknown {
   if (name === 'errorCode') return random.between(-1, 130)
-  // A client believes a throttle of ten minutes, which would look like a hang.
-  if (name === 'throttleTimeMs') return random.pick(numbers.filter(ms => ms < 60_000))
   if (typeof value === 'number') return random.chance(0.3) ? value + random.pick([-1, 1]) : random.pick(numbers)
   if (typeof value === 'boolean') return !value
   if (random.chance(0.15)) return null
