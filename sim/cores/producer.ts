@@ -281,6 +281,8 @@ export class Producer {
         break
       default:
         this.#writer.forget()
+        if (error === 'NOT_LEADER_OR_FOLLOWER' && entry.attempts >= backoffsMax)
+          entry.dueMs = this.#workload.gateway.nowMs
     }
   }
 
@@ -315,6 +317,8 @@ export class Producer {
 }
 
 const backoffMsMax = 600
+/** Writers can rotate faster than the backoff, which outdates every lookup. After so many, a retry follows its lookup. */
+const backoffsMax = 30
 const strikesMax = 3
 /** Sequences run from 0 to 2^31-1 and start over. */
 const sequenceCount = 0x8000_0000
