@@ -70,10 +70,14 @@ const first = Number(process.env['TEST_SEED'] ?? 1)
 const seeds = Array.from({ length: Number(process.env['TABLE_SEEDS'] ?? 4) }, (_, at) => first + at)
 
 for (const [name, serializer] of Object.entries(serializers)) {
-  async function check(seed: number, schemaFor: (model: Model, prng: Prng, texts: string[]) => string) {
+  async function check(
+    seed: number,
+    writer: typeof serializer,
+    schemaFor: (model: Model, prng: Prng, texts: string[]) => string,
+  ) {
     const prng = new Prng(seed * 1000 + name.length)
     const model = objectModel(prng, 0)
-    const values = Array.from({ length: 60 }, () => jsonOf(model, serializer, prng))
+    const values = Array.from({ length: 60 }, () => jsonOf(model, writer, prng))
     const texts = values.map(({ json }) => json)
     const table = newestTable(zone.name)
     table.register('JSON', schemaFor(model, prng, texts))
@@ -89,11 +93,13 @@ for (const [name, serializer] of Object.entries(serializers)) {
 
   describe(`an Iceberg table of JSON from ${name}`, () => {
     it('has every value, and no error, under a generated schema', async () => {
-      for (const seed of seeds) await check(seed, (model, prng) => JSON.stringify(schemaOf(model, prng)))
+      for (const seed of seeds) await check(seed, serializer, (model, prng) => JSON.stringify(schemaOf(model, prng)))
     })
 
     it('has every value, and no error, under the schema that is inferred from its records', async () => {
-      for (const seed of seeds) await check(seed, (_model, _prng, texts) => inferredFrom(texts))
+      // Inference leaves times without an offset as text, which `inference.test.ts` checks.
+      const withOffsets = { ...serializer, localTimes: [] }
+      for (const seed of seeds) await check(seed, withOffsets, (_model, _prng, texts) => inferredFrom(texts))
     })
   })
 }
