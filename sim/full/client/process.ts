@@ -42,6 +42,7 @@ export class ClientProcess {
   /** The large batches that the client has decompressed. */
   #decompressed: WeakRef<ArrayBufferLike>[] = []
   /** The tasks that came due while the process was frozen. Null while it runs. */
+  #freezes = 0
   #deferred: (() => void)[] | null = null
 
   constructor(network: ClientNetwork, name: string, options: ConnectOptions) {
@@ -86,12 +87,16 @@ export class ClientProcess {
   within<T>(limitMs: number, what: string, call: Promise<T>): Promise<T> {
     // A timer that came due in a freeze still runs, although the call may settle just before it.
     let isPending = true
-    let timer = this.after(limitMs, () => {
-      timer = this.after(
-        slackMs,
-        () => isPending && this.broken('deadline missed', `${what} is pending after ${limitMs} ms`),
-      )
-    })
+    const awaitSlack = () => {
+      const freezes = this.#freezes
+      timer = this.after(slackMs, () => {
+        if (!isPending) return
+        // After a stall, the client reads what has arrived before it judges a deadline.
+        if (this.#freezes > freezes) awaitSlack()
+        else this.broken('deadline missed', `${what} is pending after ${limitMs} ms`)
+      })
+    }
+    let timer = this.after(limitMs, awaitSlack)
     return call.finally(() => {
       isPending = false
       timer.cancel()
@@ -142,6 +147,7 @@ export class ClientProcess {
     if (this.#deferred !== null) return
     const deferred: (() => void)[] = []
     this.#deferred = deferred
+    this.#freezes++
     this.note('is frozen', Math.round(ms))
     const end = this.#network.silence(({ owner }, direction) => owner === this.name && direction === 'responses')
     await this.#cluster.sleep(ms)
