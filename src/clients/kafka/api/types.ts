@@ -20,7 +20,7 @@ export interface ConnectOptions {
   readonly token?: Secret | undefined
   /** SASL extensions that are sent with the token, such as Confluent Cloud's `logicalCluster`. */
   readonly tokenExtensions?: Readonly<Record<string, string>> | undefined
-  /** `'all'` by default. With 1, only the leader confirms, so a failure can lose or repeat records. */
+  /** `'all'` by default. With 1, a failure can repeat records, and on Apache Kafka or a `relaxed` topic also lose them. */
   readonly acks?: 'all' | 1 | undefined
   /** `'none'` by default. All codecs can be read, whatever this says. */
   readonly compression?: Compression | undefined
