@@ -48,8 +48,6 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'src/server/{auth/generated-logins,http/exporter-metrics,net/connection}.test.ts',
     'test/{other-systems,request-memory,secrets-in-messages,small-batches,table-memory}.test.ts',
   ],
-  // With the restores and joined clusters of all releases, for which the gate has no time.
-  upgrades: ['test/operations/*upgrade*.test.ts', 'test/released-{joined,restores}.test.ts'],
   // They start programs, or wait in real time.
   processes: [
     'test/{audit,ci-scripts,cli,downgrade,must-end,oauth-tokens,provider-proxy,table-writer,produce-order,registry*,released*,repeated-options,test-server}.test.ts',
@@ -65,6 +63,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
   clients: ['test/clients/*.test.ts'],
   console: ['test/console/*.test.ts'],
   site: ['test/site/*.test.ts'],
+  upgrades: ['test/operations/*upgrade*.test.ts'],
   alerts: ['test/operations/alerts-*.test.ts'],
   operations: ['test/operations/*.test.ts'],
   kubernetes: ['test/kubernetes/*.test.ts'],

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { assertHolds, goOn, recorded } from './released/cluster-checks.ts'
-import { releasesWith } from './released/releases.ts'
-import { Cli } from './support/cli.ts'
-import { tempDir } from './support/temp-dir.ts'
+import { assertHolds, goOn, recorded } from '../released/cluster-checks.ts'
+import { releasesWith } from '../released/releases.ts'
+import { Cli } from '../support/cli.ts'
+import { tempDir } from '../support/temp-dir.ts'
 
 for (const release of releasesWith('cluster')) {
   describe(`a cluster that release ${release} wrote`, () => {
