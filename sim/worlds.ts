@@ -17,6 +17,7 @@ import { clientScenarios, exactlyOnceScenarios, heavyScenarios, newGroupScenario
 import { nodesScenarios } from './full/scenarios/index.ts'
 import { operatorScenarios } from './full/scenarios/operators.ts'
 import { keptJobs } from './full/scenarios/queues.ts'
+import { lostMarkers } from './full/scenarios/staggered-backups.ts'
 import { openEngine } from './single/node.ts'
 import { scenarios } from './single/scenarios/index.ts'
 import { type SweepFault, sweepScenario } from './single/scenarios/sweep.ts'
@@ -26,6 +27,7 @@ import { seasonScenarios, yearScenarios } from './year/scenarios.ts'
 export const wholeNodeScenarios = [
   ...nodesScenarios,
   keptJobs,
+  lostMarkers,
   ...clientScenarios,
   ...exactlyOnceScenarios,
   ...newGroupScenarios,
@@ -62,7 +64,10 @@ export interface WorldOfScenarios {
 export const worlds: Readonly<Record<WorldName, WorldOfScenarios>> = {
   node: { scenarios, job: seed => nodeJob(seed, drawn(scenarios, seed)) },
   cluster: { scenarios: clusterScenarios, job: seed => clusterJob(seed, drawn(clusterScenarios, seed)) },
-  nodes: { scenarios: [...nodesScenarios, keptJobs], job: seed => nodesJob(seed, drawn(nodesScenarios, seed)) },
+  nodes: {
+    scenarios: [...nodesScenarios, keptJobs, lostMarkers],
+    job: seed => nodesJob(seed, drawn(nodesScenarios, seed)),
+  },
   // A subset of the whole-node scenarios, which `nodes` already lists. Each gets an equal share of the seeds.
   operators: {
     scenarios: [],

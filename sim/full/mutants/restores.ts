@@ -74,16 +74,19 @@ export const restoreMutants: readonly NodesMutant[] = [
     ': this.#backups.newestStart',
     ': (this.#partition.chain.find(one => one.state !== "deleting")?.base ?? this.#backups.newestStart)',
   ),
-  ...[
-    restoreMutant(
+  {
+    ...restoreMutant(
       'a transaction whose marker a restore has lost ends with the producer’s next one',
-      24,
+      1,
       ['aborted record shows'],
       'engine/api/generation-start.ts',
       'return first?.base ?? null',
       'return first && null',
     ),
-    restoreMutant(
+    scenario: 'nodes-staggered-markers',
+  },
+  {
+    ...restoreMutant(
       'a transactional id keeps its producer id after a restore',
       7,
       ['stuck'],
@@ -91,5 +94,6 @@ export const restoreMutants: readonly NodesMutant[] = [
       'return metadata.nextProducerId >= producerId + skippedIds / 2',
       'return false',
     ),
-  ].map(mutant => ({ ...mutant, scenario: 'nodes-staggered-transactions' })),
+    scenario: 'nodes-staggered-transactions',
+  },
 ]

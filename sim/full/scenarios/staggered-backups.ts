@@ -19,6 +19,8 @@ export interface StaggeredPlan {
   /** What may happen between two backups. With null, all backups are taken at one moment. */
   readonly between: readonly Operation[] | null
   readonly mishap: Mishap
+  /** Each producer has a transaction open in all backups but the last, which may have its abort and the next one. */
+  readonly losesMarkers?: boolean
 }
 
 /** A scenario whose seed draws what `fixed` leaves open. */
@@ -52,6 +54,12 @@ export const staggeredBackupScenarios: readonly NodesScenario[] = [
   },
 ]
 
+export const lostMarkers: NodesScenario = {
+  ...staggeredBackups({ between: [], mishap: 'none', losesMarkers: true }),
+  name: 'nodes-staggered-markers',
+  title: 'only the last backup has the aborts of open transactions, so some partitions are restored without them',
+}
+
 /** Many runs have few kinds of operations, because those then recur, and a failure points to its cause. */
 function drawPlan({ prng }: NodesRun): StaggeredPlan {
   const kinds = prng.pick([1, 3, allOperations.length])
@@ -59,7 +67,7 @@ function drawPlan({ prng }: NodesRun): StaggeredPlan {
   return { between, mishap: prng.pick(['none', 'none', 'none', 'late node', 'crash', 'lost node'] as const) }
 }
 
-async function backUpAndRestore(run: NodesRun, { between, mishap }: StaggeredPlan): Promise<void> {
+async function backUpAndRestore(run: NodesRun, { between, mishap, losesMarkers }: StaggeredPlan): Promise<void> {
   const { prng } = run
   if (run.bucket !== null) run.bucket.latencyMs = [0.2, 3]
   const workload = new Workload(run)
@@ -71,7 +79,9 @@ async function backUpAndRestore(run: NodesRun, { between, mishap }: StaggeredPla
   const steps: string[] = []
   const order = run.shuffledNodeIds()
   for (const nodeIds of between === null ? [order] : order.map(nodeId => [nodeId])) {
-    for (let left = backups.length === 0 ? 0 : prng.pick([0, 1, 1, 2, 3]); left > 0; left--) {
+    if (losesMarkers && nodeIds.includes(order[0] as number)) await nextTransactions(workload, false)
+    if (losesMarkers && nodeIds.includes(order.at(-1) as number)) await nextTransactions(workload, prng.chance(0.7))
+    for (let left = backups.length === 0 || losesMarkers ? 0 : prng.pick([0, 1, 1, 2, 3]); left > 0; left--) {
       const operation = prng.pick(between ?? [])
       await workload.perform(operation)
       run.count(`operations between backups: ${operation}`)
@@ -92,6 +102,18 @@ async function backUpAndRestore(run: NodesRun, { between, mishap }: StaggeredPla
   if (!run.isBroken) await checkRestore(workload, backups, mishap === 'late node' ? victim : null)
   const story = `${steps.join(', ')}; ${mishap === 'none' ? 'no mishap' : `${mishap} ${victim}`}`
   if (run.isBroken) run.anomalies.splice(1, 0, { kind: 'after', text: story, atMs: run.scheduler.nowMs })
+}
+
+/** Each producer aborts its open transaction, and begins another. */
+function nextTransactions(workload: Workload, commits: boolean) {
+  const { clients, producers } = workload
+  const next = async (producer: (typeof producers)[number]) => {
+    await clients.end(producer, false)
+    await workload.transact(producer)
+    // With version 1, a restore takes an unfinished commit for the outcome of the earlier transaction (docs/backup.md).
+    if (commits && producer.version === 2) await clients.end(producer, true)
+  }
+  return workload.must('transactions', () => Promise.all(producers.slice(1).map(next)))
 }
 
 async function checkRestore(workload: Workload, backups: readonly NodeBackup[], late: number | null): Promise<void> {
