@@ -29,6 +29,7 @@ import { GroupConsumer } from './consuming/consumer.ts'
 import { consumeSettingsOf } from './consuming/options.ts'
 import { checkFunctions, checkSignal, isRegExp, topicName } from './core/arguments.ts'
 import { closedError, Reporter } from './core/failures.ts'
+import { attributesOf } from './core/metrics.ts'
 import type { Settings } from './core/settings.ts'
 import { type AnyRecord, TopicFormat } from './core/topic-format.ts'
 import { unlessAborted, within } from './core/waits.ts'
@@ -184,10 +185,7 @@ export class KafkaClient implements Kafka {
     }
     if (!isTracing()) return send([])
     const attributes = {
-      'messaging.system': 'kafka',
-      'messaging.operation.name': 'send',
-      'messaging.operation.type': 'send',
-      'messaging.destination.name': destination.name,
+      ...attributesOf('send', { topic: destination.name }),
       ...(isList && { 'messaging.batch.message_count': records.length }),
     }
     const sendTraced = () => send(Object.entries(withTraceHeaders(undefined) ?? {}) as [string, string][])
