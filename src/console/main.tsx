@@ -6,10 +6,11 @@ import { cluster } from './cluster/index.tsx'
 import { register } from './core/subjects.ts'
 import { applyTheme } from './core/theme.ts'
 import { App } from './frame/app.tsx'
+import { groups } from './groups/index.tsx'
 import { records } from './records/index.tsx'
 import { schemas } from './schemas/index.tsx'
 import { topics } from './topics/index.tsx'
 
-register([cluster, topics, records, schemas, access])
+register([cluster, topics, groups, records, schemas, access])
 applyTheme()
 render(<App />, document.getElementById('app')!)

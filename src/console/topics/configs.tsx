@@ -13,11 +13,11 @@ import { Badge } from '../ui/badge.tsx'
 import { Button } from '../ui/button.tsx'
 import { FormDialog } from '../ui/dialog.tsx'
 import { Input, SearchBox, Segmented, Select } from '../ui/form.tsx'
+import { everyMs } from '../ui/listing.tsx'
 import { Card } from '../ui/page.tsx'
 import { Empty, Loaded, Notice } from '../ui/state.tsx'
 import { classes, Text } from '../ui/text.tsx'
 import { toast } from '../ui/toast.tsx'
-import { everyMs } from './listing.tsx'
 
 const sources: Readonly<Record<ShownConfig['source'], string>> = {
   topic: 'this topic',

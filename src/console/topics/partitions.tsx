@@ -5,11 +5,11 @@ import { bytes } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
 import { Badge, NodeChip } from '../ui/badge.tsx'
 import { Figure } from '../ui/figure.tsx'
+import { LogBar, longestOf } from '../ui/lag.tsx'
+import { everyMs, Pages, usePage } from '../ui/listing.tsx'
 import { Card } from '../ui/page.tsx'
 import { Loaded } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
-import { LogBar, longestOf } from './lag.tsx'
-import { everyMs, Pages, usePage } from './listing.tsx'
 
 export function PartitionsTab({ topic }: { readonly topic: string }) {
   const loading = useApi<PartitionSummaries>(apiPath(['topics', topic, 'partitions'], usePage()), {

@@ -11,11 +11,11 @@ import { href, navigate } from '../core/router.ts'
 import { ConfirmDialog, FormDialog } from '../ui/dialog.tsx'
 import { Figure } from '../ui/figure.tsx'
 import { Input } from '../ui/form.tsx'
+import { LogBar, longestOf } from '../ui/lag.tsx'
 import { Loaded, Notice } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
+import { useTarget } from '../ui/target.tsx'
 import { toast } from '../ui/toast.tsx'
-import { LogBar, longestOf } from './lag.tsx'
-import { useTarget } from './target.tsx'
 
 export interface TopicDialogProps {
   readonly topic: TopicDetails

@@ -4,17 +4,18 @@ import type { TopicSize, TopicSummaries, TopicSummary } from '../../services/gat
 import { byteRate, bytes, compact, plural } from '../core/format.ts'
 import { href, navigate, setQuery, useParam } from '../core/router.ts'
 import { useMaySee } from '../core/session.ts'
+import { GroupsMissing } from '../groups/group-list.tsx'
 import { Badge } from '../ui/badge.tsx'
 import { Button } from '../ui/button.tsx'
 import { Figure, None } from '../ui/figure.tsx'
 import { Checkbox } from '../ui/form.tsx'
+import { LagRecords } from '../ui/lag.tsx'
+import { Filter, Pages, sortedByNode, useListing } from '../ui/listing.tsx'
 import { Card, Page } from '../ui/page.tsx'
-import { Empty, Loaded, Notice } from '../ui/state.tsx'
+import { Empty, Loaded } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { Ago, Text } from '../ui/text.tsx'
 import { CreateTopicDialog } from './create-topic.tsx'
-import { LagRecords } from './lag.tsx'
-import { Filter, Pages, sortedByNode, useListing } from './listing.tsx'
 
 export const isUnwritten = ({ lastWriteMs, records }: TopicSummary) => lastWriteMs === null && records === 0
 
@@ -134,14 +135,6 @@ export function TopicList() {
       </Loaded>
       {isCreating && <CreateTopicDialog hasStore={data?.hasStore === true} onClose={() => setCreating(false)} />}
     </Page>
-  )
-}
-
-export function GroupsMissing() {
-  return (
-    <Notice tone="warning" title="Some groups may be missing.">
-      A group coordinator is loading or does not respond.
-    </Notice>
   )
 }
 

@@ -8,20 +8,16 @@ import { apiPath, get, post } from '../core/api.ts'
 import { count, plural } from '../core/format.ts'
 import { useLoad } from '../core/load.ts'
 import { href, navigate } from '../core/router.ts'
+import type { GroupDialogProps } from '../queues/job-changes.tsx'
 import { ConfirmDialog } from '../ui/dialog.tsx'
 import { Figure } from '../ui/figure.tsx'
 import { Select } from '../ui/form.tsx'
+import { LogBar, longestOf } from '../ui/lag.tsx'
 import { Loaded, Notice } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
+import { useTarget } from '../ui/target.tsx'
 import { Text } from '../ui/text.tsx'
 import { toast } from '../ui/toast.tsx'
-import { LogBar, longestOf } from './lag.tsx'
-import { useTarget } from './target.tsx'
-
-export interface GroupDialogProps {
-  readonly group: GroupDetails
-  readonly onClose: () => void
-}
 
 type Move = ResetPreview['moves'][number]
 

@@ -1,9 +1,9 @@
 /** Shows a group's lag, as numbers and as a bar on a partition's log. */
 import type { Lag } from '../../services/gateway/admin/types.ts'
 import { count, duration, plural } from '../core/format.ts'
-import type { Tone } from '../ui/badge.tsx'
-import { Figure } from '../ui/figure.tsx'
-import { classes } from '../ui/text.tsx'
+import type { Tone } from './badge.tsx'
+import { Figure } from './figure.tsx'
+import { classes } from './text.tsx'
 
 /** A busy group always has some lag, so lag is highlighted only when the oldest unread record has waited this long. */
 const lateSeconds = 60

@@ -4,16 +4,15 @@ import type { GroupLag, GroupSummaries } from '../../services/gateway/admin/type
 import { plural } from '../core/format.ts'
 import { href, navigate, type Query, useParam } from '../core/router.ts'
 import { useMaySee } from '../core/session.ts'
+import { jobColumns } from '../queues/jobs.tsx'
 import { Badge, type Tone } from '../ui/badge.tsx'
 import { Figure, Members, None } from '../ui/figure.tsx'
+import { LagRecords, LagTime } from '../ui/lag.tsx'
+import { Filter, Pages, sortedByNode, useListing } from '../ui/listing.tsx'
 import { Card, Page } from '../ui/page.tsx'
-import { Empty, Loaded } from '../ui/state.tsx'
+import { Empty, Loaded, Notice } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { Text } from '../ui/text.tsx'
-import { jobColumns } from './jobs.tsx'
-import { LagRecords, LagTime } from './lag.tsx'
-import { Filter, Pages, sortedByNode, useListing } from './listing.tsx'
-import { GroupsMissing } from './topic-list.tsx'
 
 type Row = GroupSummaries['groups'][number]
 type Named = Pick<GroupLag, 'id' | 'type'>
@@ -132,6 +131,14 @@ function Groups(props: { noun: string; columns: readonly Column<Row>[]; query: Q
         )}
       </Loaded>
     </>
+  )
+}
+
+export function GroupsMissing() {
+  return (
+    <Notice tone="warning" title="Some groups may be missing.">
+      A group coordinator is loading or does not respond.
+    </Notice>
   )
 }
 

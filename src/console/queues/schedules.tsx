@@ -12,12 +12,12 @@ import { visible } from '../core/visible-text.ts'
 import { Button } from '../ui/button.tsx'
 import { ConfirmDialog } from '../ui/dialog.tsx'
 import { None } from '../ui/figure.tsx'
+import { everyMs, Filter, Pages, usePage } from '../ui/listing.tsx'
 import { Card, Page } from '../ui/page.tsx'
 import { Empty, Loaded, Notice } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { Ago, Text } from '../ui/text.tsx'
 import { toast } from '../ui/toast.tsx'
-import { everyMs, Filter, Pages, usePage } from './listing.tsx'
 import { useQueueTopic } from './queue-topic.tsx'
 
 export function ScheduleListPage() {

@@ -1,13 +1,17 @@
 /** The dialogs that pause and resume a queue, cancel or promote a waiting job, and retry or discard dead jobs. */
-import type { DeadJob } from '../../services/gateway/admin/types.ts'
+import type { DeadJob, GroupDetails } from '../../services/gateway/admin/types.ts'
 import { apiPath, post } from '../core/api.ts'
 import { count, plural } from '../core/format.ts'
 import { setQuery } from '../core/router.ts'
 import { ConfirmDialog, FormDialog } from '../ui/dialog.tsx'
 import { Facts } from '../ui/page.tsx'
 import { toast } from '../ui/toast.tsx'
-import type { GroupDialogProps } from './group-changes.tsx'
 import { Bytes, RecordLink } from './job-table.tsx'
+
+export interface GroupDialogProps {
+  readonly group: GroupDetails
+  readonly onClose: () => void
+}
 
 interface QueueDialogProps {
   readonly queue: string

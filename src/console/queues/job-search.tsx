@@ -8,12 +8,12 @@ import { useParam } from '../core/router.ts'
 import { Badge } from '../ui/badge.tsx'
 import { Button } from '../ui/button.tsx'
 import { SearchBox } from '../ui/form.tsx'
+import { everyMs } from '../ui/listing.tsx'
 import { Card, Facts } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/state.tsx'
 import { Text } from '../ui/text.tsx'
 import { CancelDialog, PromoteDialog } from './job-changes.tsx'
 import { contentOf, RecordLink } from './job-table.tsx'
-import { everyMs } from './listing.tsx'
 import { useQueueTopic } from './queue-topic.tsx'
 
 type Job = NonNullable<JobById['job']> & { readonly topic: string }

@@ -5,7 +5,7 @@
 import { useState } from 'preact/hooks'
 import type { Target } from '../../services/gateway/admin/types.ts'
 import type { Query } from '../core/router.ts'
-import { Input, Segmented } from '../ui/form.tsx'
+import { Input, Segmented } from './form.tsx'
 
 type Kind = Target['to']
 

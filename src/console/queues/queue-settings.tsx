@@ -6,11 +6,11 @@ import { bytes, count, duration, plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
 import { href } from '../core/router.ts'
 import { visible } from '../core/visible-text.ts'
+import { everyMs, Pages, usePage } from '../ui/listing.tsx'
 import { Card } from '../ui/page.tsx'
 import { Loaded } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { Text } from '../ui/text.tsx'
-import { everyMs, Pages, usePage } from './listing.tsx'
 
 interface Setting {
   readonly label: string

@@ -5,8 +5,8 @@
 import { count } from '../core/format.ts'
 import { type Loading, useSummary } from '../core/load.ts'
 import { type Query, setQuery, usePlace } from '../core/router.ts'
-import { SearchBox } from '../ui/form.tsx'
-import { type Column, Pager } from '../ui/table.tsx'
+import { SearchBox } from './form.tsx'
+import { type Column, Pager } from './table.tsx'
 
 export const everyMs = 5_000
 const rowsPerPage = 50
