@@ -1,5 +1,6 @@
 /** One attempt at a task: decodes its records, and calls the program's handler in their trace. */
 import type { Clock, Timer } from '../../../io/clock.ts'
+import type { KafkaRecord } from '../../../wire/records.ts'
 import { durationMs, usageError } from '../../shared/arguments.ts'
 import { isTracing, runInSpan, runInTrace } from '../../shared/tracing.ts'
 import type { BatchHandler, Delivery, Handler, RecordPlace, Transaction } from '../api/types.ts'
@@ -69,6 +70,15 @@ export class RunningAttempt {
   /** Returns what the handler does, or a promise for it. */
   run(deps: CallDeps, tx?: Transaction): unknown {
     this.tx = tx
+    const { format, cursor } = this.work
+    const { records } = this.task
+    if (records.length > 1) return this.#runBatch(deps)
+    // Most tasks have one record, and collecting it in a list that grows would cost a tenth of their time.
+    const record = format.decode(records[0] as KafkaRecord, cursor.partition)
+    return record instanceof Promise ? record.then(one => this.#observe(deps, [one])) : this.#observe(deps, [record])
+  }
+
+  #runBatch(deps: CallDeps): unknown {
     const { format, cursor } = this.work
     const decoded: AnyRecord[] = []
     try {

@@ -164,7 +164,7 @@ export class Dispatcher {
   }
 
   #start(attempt: RunningAttempt): void {
-    const { reporter, exactlyOnce, expose } = this.#deps
+    const { exactlyOnce } = this.#deps
     const { work, task } = attempt
     work.running++
     if (task.dead !== null) {
@@ -174,14 +174,7 @@ export class Dispatcher {
     this.#handling.add(attempt)
     task.attempts++
     try {
-      const inTransaction = async (transaction: OpenTransaction) => {
-        attempt.startedMs = reporter.host.clock.monotonicMs()
-        await this.#runHandler(attempt, expose(transaction))
-        // The time of the transaction itself is not the handler's.
-        attempt.timer?.cancel()
-        if (attempt.postponedMs !== null) throw postponement
-      }
-      const result = exactlyOnce === null ? this.#runHandler(attempt) : exactlyOnce.runAttempt(attempt, inTransaction)
+      const result = exactlyOnce === null ? this.#runHandler(attempt) : this.#runInTransaction(exactlyOnce, attempt)
       if (!isThenable(result)) this.#onSuccess(attempt)
       else
         result.then(
@@ -191,6 +184,17 @@ export class Dispatcher {
     } catch (error) {
       this.#onFailure(attempt, error)
     }
+  }
+
+  #runInTransaction(exactlyOnce: ExactlyOnce, attempt: RunningAttempt) {
+    const { reporter, expose } = this.#deps
+    return exactlyOnce.runAttempt(attempt, async transaction => {
+      attempt.startedMs = reporter.host.clock.monotonicMs()
+      await this.#runHandler(attempt, expose(transaction))
+      // The time of the transaction itself is not the handler's.
+      attempt.timer?.cancel()
+      if (attempt.postponedMs !== null) throw postponement
+    })
   }
 
   #runHandler(attempt: RunningAttempt, tx?: Transaction): unknown {

@@ -14,6 +14,7 @@ import type { ConsumeSettings } from './options.ts'
 
 /** How far a partition may get ahead of a postponed record. */
 const aheadMax = 10_000
+const noRecords: readonly KafkaRecord[] = []
 
 /** One record, or one batch for `consumeBatches`. */
 export class Task implements EpochOffset {
@@ -157,7 +158,7 @@ export class PartitionWork {
 
   finish(task: Task): void {
     task.isDone = true
-    task.records = []
+    task.records = noRecords
     this.#unfinished--
     if (task.successor !== null) this.#ready.push(task.successor)
     else if (task.key !== null) this.#lastOfKey.delete(task.key)

@@ -70,13 +70,20 @@ export class TopicFormat {
     }
   }
 
-  #decode({ offset, timestampMs, key, value, headers: list }: KafkaRecord, partition: number): Maybe<AnyRecord> {
+  /** A synchronous codec gets by without closures, because this runs for each record. */
+  #decode(record: KafkaRecord, partition: number): Maybe<AnyRecord> {
+    const headers: Headers<Buffer> = record.headers.map(pairOf)
+    const key = record.key && this.#keys.decode(record.key, { topic: this.name, isKey: true, headers })
+    if (!isThenable(key)) return this.#decodeValue(record, partition, key, headers)
+    return andThen(key, decoded => this.#decodeValue(record, partition, decoded, headers))
+  }
+
+  #decodeValue(record: KafkaRecord, partition: number, key: unknown, headers: Headers<Buffer>): Maybe<AnyRecord> {
     const topic = this.name
-    const headers: Headers<Buffer> = list.map(header => [header.key, header.value])
-    return andThen(key && this.#keys.decode(key, { topic, isKey: true, headers }), decodedKey => {
-      const decoded = value && this.#values.decode(value, { topic, isKey: false, headers })
-      return andThen(decoded, one => ({ topic, partition, offset, timestampMs, key: decodedKey, value: one, headers }))
-    })
+    const { offset, timestampMs } = record
+    const value = record.value && this.#values.decode(record.value, { topic, isKey: false, headers })
+    const decoded = { topic, partition, offset, timestampMs, key, value, headers }
+    return isThenable(value) ? andThen(value, one => ({ ...decoded, value: one })) : decoded
   }
 
   #failDecoding(error: unknown, { offset }: KafkaRecord, partition: number): never {
@@ -87,6 +94,8 @@ export class TopicFormat {
     throw new KafkaError(isInvalid ? 'INVALID_RECORD' : 'CORRUPT', message, { ...place, cause })
   }
 }
+
+const pairOf = ({ key, value }: KafkaRecord['headers'][number]): Headers<Buffer>[number] => [key, value]
 
 function headersOf(given: ProducerRecord['headers'], traced: Headers<string>): Headers<Bytes> {
   if (given === undefined) return [...traced]
