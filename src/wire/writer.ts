@@ -155,6 +155,16 @@ export class WireWriter {
     this.#buffer.write(value, at, length, length === value.length ? 'latin1' : 'utf8')
   }
 
+  /** A string of any size, with a zigzag varint of its length. */
+  varintString(value: string): void {
+    const isShort = isShortAscii(value)
+    const length = isShort ? value.length : Buffer.byteLength(value)
+    this.varint(length)
+    const at = this.#reserve(length)
+    if (isShort) for (let i = 0; i < length; i++) this.#buffer[at + i] = value.charCodeAt(i)
+    else this.#buffer.write(value, at, length)
+  }
+
   /** Writes the length or element count of a nullable value, which is -1 for null. */
   length32(length: number, compact: boolean): void {
     if (compact) this.uvarint(length + 1)
@@ -197,6 +207,12 @@ export class WireWriter {
     this.#at = this.#from + mark
     this.uvarint(size)
     this.#at = end
+  }
+
+  /** Drops all but the first `length` bytes. */
+  truncate(length: number): void {
+    invariant(length >= this.#chunked && length <= this.length, 'only bytes that are in no chunk yet are dropped')
+    this.#at -= this.length - length
   }
 
   /** Overwrites the first four bytes, for example with a length that is known only now. */

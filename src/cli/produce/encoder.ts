@@ -8,8 +8,6 @@ import { askRegistry } from '../client/registry.ts'
 import { CliError } from '../terminal/failure.ts'
 import { printable } from '../terminal/output.ts'
 
-const valuesPerJob = 500
-
 export class ValueEncoder implements AsyncDisposable {
   readonly #parsers = new SchemaProcess(nodeClock)
   readonly #source: KnownSchema
@@ -36,22 +34,9 @@ export class ValueEncoder implements AsyncDisposable {
     return new ValueEncoder({ ...source, id }, message)
   }
 
-  /** Encodes the values up to the first that does not fit, and says why that does not. A tombstone stays one. */
-  async encode(all: readonly (Buffer | null)[]): Promise<{ encoded: (Buffer | null)[]; problem: string | null }> {
-    const head = Buffer.alloc(5)
-    head.writeInt32BE(this.#source.id, 1)
-    const encoded: (Buffer | null)[] = []
-    while (encoded.length < all.length) {
-      const values = all.slice(encoded.length, encoded.length + valuesPerJob)
-      const { bodies, problem } = await this.#parsers.do('', 'encode', {
-        source: this.#source,
-        message: this.#message,
-        values,
-      })
-      encoded.push(...bodies.map(body => body && Buffer.concat([head, body])))
-      if (problem !== null) return { encoded, problem: printable(problem) }
-    }
-    return { encoded, problem: null }
+  async encode(values: readonly (Buffer | null)[]): Promise<{ encoded: (Buffer | null)[]; problem: string | null }> {
+    const { encoded, problem } = await this.#parsers.encode('', this.#source, this.#message, values)
+    return { encoded, problem: problem && printable(problem) }
   }
 
   [Symbol.asyncDispose](): Promise<void> {

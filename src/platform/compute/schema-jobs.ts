@@ -29,6 +29,7 @@ import {
   withAgreedIndexes,
 } from '../schemas/protobuf/format.ts'
 import { earlyEntries } from '../schemas/protobuf/indexes.ts'
+import { type Packed, pack, unpack } from './packed.ts'
 import { recordNamesOf } from './record-names.ts'
 
 const formats: Readonly<Record<SchemaType, Format<unknown>>> = { AVRO: avro, JSON: jsonSchema, PROTOBUF: protobuf }
@@ -151,26 +152,24 @@ export function decoderOf(schemas: SchemasById): (framed: Framed) => Decoded {
   }
 }
 
-/** Encodes JSON values, up to the first that does not fit the schema. A body is what follows a record's schema id. */
-export function encodeValues(job: {
-  source: SchemaSource
-  message: string | undefined
-  values: readonly (Uint8Array | null)[]
-}) {
-  const { source, message, values } = job
+/** Encodes JSON values, up to the first that does not fit the schema. Each result begins with the schema's id. */
+export function encodeValues(job: { source: KnownSchema; message: string | undefined; values: Packed }) {
+  const { source, message } = job
   const encode = {
     AVRO: () => encodeAvro.bind(null, (parse(source) as AvroSchema).root),
     JSON: () => jsonEncoder(source),
     PROTOBUF: () => protobufEncoder(parse(source) as ProtobufSchema, message),
   }[source.type]()
-  const bodies: (Uint8Array | null)[] = []
+  const head = Buffer.alloc(5)
+  head.writeInt32BE(source.id, 1)
+  const encoded: (Buffer | null)[] = []
   try {
-    for (const value of values) {
+    for (const value of unpack(job.values)) {
       if (value !== null && !isUtf8(value)) throw new Error('the value is not UTF-8')
-      bodies.push(value && encode(Buffer.from(value).toString()))
+      encoded.push(value && Buffer.concat([head, encode(value.toString())]))
     }
-    return { bodies, problem: null }
+    return { encoded: pack(encoded), problem: null }
   } catch (error) {
-    return { bodies, problem: messageOf(error) }
+    return { encoded: pack(encoded), problem: messageOf(error) }
   }
 }

@@ -10,8 +10,10 @@ import { TidelogError } from '../../base/errors.ts'
 import { memoryLimit } from '../../base/memory-budget.ts'
 import { within } from '../../engine/api/deadline.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
+import type { KnownSchema } from '../../io/schemas.ts'
 import type { TableJobs } from '../../io/table-work.ts'
 import { allocatorSettings } from '../allocator.ts'
+import { pack, unpack } from './packed.ts'
 import type { Reply, Jobs as SchemaWorkerJobs } from './schema-worker.ts'
 
 type AnyJobs<Jobs> = { readonly [Name in keyof Jobs]: (job: never) => unknown }
@@ -58,6 +60,7 @@ const forTables: ProcessKind<TableJobs> = {
 
 const waitingMax = 1000
 const checkMs = 250
+const valuesPerJob = 1000
 /** The environment variables that the child gets. */
 const inheritedEnv = ['PATH', 'LD_LIBRARY_PATH', 'SystemRoot', ...Object.keys(allocatorSettings)]
 
@@ -183,6 +186,26 @@ class JobProcess<Jobs extends AnyJobs<Jobs>> {
 export class SchemaProcess extends JobProcess<SchemaWorkerJobs> {
   constructor(clock: Clock) {
     super(clock, forSchemas)
+  }
+
+  /**
+   * Encodes JSON values as Confluent's serializers would, up to the first that does not fit, and says why that does not.
+   * A tombstone stays one. `message` names a top-level message of a Protobuf schema.
+   */
+  async encode(
+    user: string,
+    source: KnownSchema,
+    message: string | undefined,
+    values: readonly (Uint8Array | null)[],
+  ): Promise<{ encoded: (Buffer | null)[]; problem: string | null }> {
+    const encoded: (Buffer | null)[] = []
+    while (encoded.length < values.length) {
+      const some = pack(values.slice(encoded.length, encoded.length + valuesPerJob))
+      const result = await this.do(user, 'encode', { source, message, values: some })
+      encoded.push(...unpack(result.encoded))
+      if (result.problem !== null) return { encoded, problem: result.problem }
+    }
+    return { encoded, problem: null }
   }
 }
 

@@ -6,6 +6,7 @@ import fc from '../../base/testing/fast-check.ts'
 import { encodeAvro } from './avro/encode.ts'
 import { avro } from './avro/format.ts'
 import { jsonEncoder } from './json/encode.ts'
+import { Misfit } from './json-input.ts'
 import { protobufEncoder } from './protobuf/encode.ts'
 import { protobuf } from './protobuf/format.ts'
 
@@ -54,8 +55,51 @@ describe('encoding JSON as Avro', () => {
     assert.equal(again('bytes', '{}', { default: '\u00ff' }), '{"a":"/w=="}')
   })
 
+  it("finds a union's branch without an exception for each branch before it", t => {
+    let misfits = 0
+    class Counted extends Error {
+      readonly number = ++misfits
+    }
+    Object.setPrototypeOf(Misfit, Counted)
+    t.after(() => Object.setPrototypeOf(Misfit, Error))
+    const event = (name: string) => ({
+      type: 'record',
+      name,
+      fields: [{ name: `is${name}`, type: ['null', 'string'] }],
+    })
+    const enumType = { type: 'enum', name: 'E', symbols: ['x'] }
+    const union = ['null', 'boolean', 'int', 'long', 'double', enumType, 'string', event('Paid'), event('Sent')]
+    const items = '[null,true,1,4294967296,0.5,"x","y",{"isPaid":"a"},{"isSent":null}]'
+    assert.equal(again({ type: 'array', items: union }, `{"a":${items}}`), `{"a":${items}}`)
+    assert.equal(again(union, '{"a":{"Sent":{"isSent":{"string":"b"}}}}'), '{"a":{"isSent":"b"}}')
+    assert.equal(misfits, 0)
+    assert.throws(() => again(union, '{"a":[]}'), /field a fits none of its types/)
+    assert.equal(misfits, 1)
+  })
+
+  it('leaves nothing in the record of a branch that fits only in part', () => {
+    const pair = (name: string, type: string) => ({
+      ...record('string'),
+      name,
+      fields: [...record('string').fields, { name: 'b', type }],
+    })
+    const json = `{"a":{"a":"${'é'.repeat(70_000)}","b":true}}`
+    assert.equal(again([pair('A', 'int'), pair('B', 'boolean')], json), json)
+  })
+
+  it('keeps every digit of a number, however it is written', () => {
+    const digits = fc.stringMatching(/^-?[1-9]\d{0,17}(\.\d{1,18})?([eE][+-]?\d)?$/)
+    const wide = logical('bytes', 'decimal', { precision: 60, scale: 30 })
+    fc.assert(
+      fc.property(digits, text => assert.equal(again(wide, `{"a": ${text}}`), again(wide, `{"a":"${text}"}`))),
+      { numRuns: 200 },
+    )
+    assert.deepEqual(encodeAvro(parsed('double').root, '-0'), avsc.Type.forSchema('double').toBuffer(-0))
+  })
+
   it('refuses a value that cannot be encoded exactly, and names its field', () => {
     for (const [type, json, message] of [
+      ['int', '{"a":1.00000000000000000001}', /whole number/],
       ['int', '{"a":2147483648}', /field a must be a whole number of 32 bits/],
       ['long', '{"a":1.5}', /whole number/],
       [['null', 'string'], '{"a":1}', /field a must be a string/],

@@ -1,4 +1,5 @@
 /** Reads the values of a record that is to be encoded. It is the reverse of `json-values.ts`. */
+import { isObject, type JsonObject } from './json-text.ts'
 
 /** A number with all its digits. */
 export class JsonNumber {
@@ -16,31 +17,38 @@ export class Misfit extends Error {
   }
 }
 
-export function parseInput(text: string): unknown {
+/** May be a number whose digits a double does not keep. A match within a string only costs time. */
+const longNumber = /(?:^|[:,[])\s*-?(?:[\d.]{17}|9\d{15}|[\d.]+e)/i
+
+/** With `keepsDigits`, each number is a `JsonNumber`, which takes several times as long. */
+export function parseInput(text: string, keepsDigits = longNumber.test(text)): unknown {
   try {
-    return JSON.parse(text, (_key, value, { source = '' } = {}) =>
-      typeof value === 'number' ? new JsonNumber(source) : value,
-    )
+    return JSON.parse(text, keepsDigits ? withDigits : undefined)
   } catch (error) {
     throw new Error(`the value is not JSON: ${(error as Error).message}`)
   }
 }
 
-export function entriesOf(value: unknown, path: string): [string, unknown][] {
-  const isObject =
-    typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof JsonNumber)
-  if (!isObject) throw new Misfit(path, 'must be an object')
-  return Object.entries(value)
+const withDigits = (_key: string, value: unknown, { source = '' } = {}) =>
+  typeof value === 'number' ? new JsonNumber(source) : value
+
+export const isJsonObject = (value: unknown): value is JsonObject => isObject(value) && !(value instanceof JsonNumber)
+
+export function objectOf(value: unknown, path: string): JsonObject {
+  if (!isJsonObject(value)) throw new Misfit(path, 'must be an object')
+  return value
 }
+
+export const entriesOf = (value: unknown, path: string): [string, unknown][] => Object.entries(objectOf(value, path))
 
 export function itemsOf(value: unknown, path: string): unknown[] {
   if (!Array.isArray(value)) throw new Misfit(path, 'must be an array')
   return value
 }
 
-export function stringOf(value: unknown, path: string): Buffer {
+export function stringOf(value: unknown, path: string): string {
   if (typeof value !== 'string' || !value.isWellFormed()) throw new Misfit(path, 'must be a string of whole characters')
-  return Buffer.from(value)
+  return value
 }
 
 export function booleanOf(value: unknown, path: string): boolean {
@@ -54,13 +62,12 @@ export function bytesOf(value: unknown, path: string): Buffer {
   return bytes
 }
 
-/** The defaults in a schema are plain numbers. */
 const digitsOf = (value: unknown) =>
   value instanceof JsonNumber ? value.text : typeof value === 'number' || typeof value === 'bigint' ? String(value) : ''
 
 export function doubleOf(value: unknown, path: string, bits: 32 | 64): number {
   if (typeof value === 'string' && /^(?:NaN|-?Infinity)$/.test(value)) return Number(value)
-  const number = Number(digitsOf(value) || Number.NaN)
+  const number = typeof value === 'number' ? value : Number(digitsOf(value) || Number.NaN)
   if (!Number.isFinite(bits === 32 ? Math.fround(number) : number))
     throw new Misfit(path, `must be a number of ${bits} bits`)
   return number
@@ -77,7 +84,7 @@ export function unscaledOf(value: unknown, scale: number): bigint | undefined {
 }
 
 export function integerOf(value: unknown, path: string, bits: number, isSigned = true): bigint {
-  const number = unscaledOf(value, 0)
+  const number = Number.isSafeInteger(value) ? BigInt(value as number) : unscaledOf(value, 0)
   if (number !== undefined && number === (isSigned ? BigInt.asIntN : BigInt.asUintN)(bits, number)) return number
   throw new Misfit(path, `must be a whole number of ${bits} bits${isSigned ? '' : ' without a sign'}`)
 }

@@ -17,6 +17,8 @@ const strings = /"[^"\\]*(?:\\.[^"\\]*)*"?/.source
 const stringsAndComments = new RegExp(`${strings}|//[^\\r\\n]*|/\\*[^]*?\\*/|(/\\*[^]*)|^\\ufeff`, 'g')
 const stringsAndBrackets = new RegExp(`${strings}|[[\\]{}]`, 'g')
 const stringsAndSpace = new RegExp(`(${strings})|\\s+`, 'g')
+/** White space outside strings is next to punctuation, or at an end. */
+const spaceAtToken = /(?:^|[[{,:])\s|\s(?:$|[\]},:])/
 
 export function readJson(saved: string): JsonText {
   // Comments become spaces, so that a syntax error has its position in the saved text.
@@ -41,7 +43,8 @@ function exactInteger(_key: string, value: unknown, { source = '' } = {}): unkno
 }
 
 /** Valid JSON without its white space. */
-export const compactJson = (text: string): string => text.replace(stringsAndSpace, '$1')
+export const compactJson = (text: string): string =>
+  spaceAtToken.test(text) ? text.replace(stringsAndSpace, '$1') : text
 
 /** The same text for equal values, whatever the order of their keys. */
 export function sortedJson(value: unknown): string {

@@ -23,8 +23,7 @@ export function jsonEncoder({ text, imports }: SchemaSource): (json: string) => 
   for (const each of imports) ajv.addSchema(schemaOf(each.text), each.name)
   const validate = ajv.compile(typeof schema === 'object' ? { ...schema, $async: false } : schema)
   return json => {
-    parseInput(json)
-    if (validate(JSON.parse(json))) return Buffer.from(compactJson(json))
+    if (validate(parseInput(json, false))) return Buffer.from(compactJson(json))
     const { instancePath, message = '', params } = validate.errors!.at(-1)!
     const extra = params['additionalProperty']
     const path = instancePath.replaceAll('/', '.')

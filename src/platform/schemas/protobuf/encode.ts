@@ -19,8 +19,10 @@ export function protobufEncoder({ file, symbols, wrapped = file }: LinkedFile, n
   if (message === undefined)
     throw new Error(`the schema has only these top-level messages: ${wrapped.messages.map(one => one.name).join(', ')}`)
   const head = index === 0 ? Buffer.of(0) : protobufjs.Writer.create().sint32(1).sint32(index).finish()
+  // A decimal takes its scale from its digits, as in 12.30.
+  const keepsDigits = symbols.messages.has('.confluent.type.Decimal') || undefined
   return (json: string) =>
-    Buffer.concat([head, encodeMessage(symbols, `${prefix}.${message.name}`, input.parseInput(json), '')])
+    Buffer.concat([head, encodeMessage(symbols, `${prefix}.${message.name}`, input.parseInput(json, keepsDigits), '')])
 }
 
 function encodeMessage(symbols: Symbols, typeName: string, value: unknown, path: string): Buffer {
@@ -57,7 +59,7 @@ function itemsIn(symbols: Symbols, field: Field, value: unknown, path: string): 
 function wireValue(symbols: Symbols, field: Field, value: unknown, path: string): Value {
   const { type, typeName = '' } = field
   if (isMessage(field)) return encodeMessage(symbols, typeName, value, path)
-  if (type === 'string') return input.stringOf(value, path)
+  if (type === 'string') return Buffer.from(input.stringOf(value, path))
   if (type === 'bytes') return input.bytesOf(value, path)
   if (type === 'bool') return input.booleanOf(value, path)
   if (type === 'float' || type === 'double') return input.doubleOf(value, path, type === 'float' ? 32 : 64)
