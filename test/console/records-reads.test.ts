@@ -8,6 +8,7 @@ import type { PartitionStore } from '../../src/engine/api/storage.ts'
 import type { Compute } from '../../src/io/compute.ts'
 import { MemoryDisk } from '../../src/io/testing/disk.ts'
 import { scanRecords } from '../../src/platform/compute/record-scan.ts'
+import { Leftovers } from '../../src/services/gateway/browse/leftovers.ts'
 import { readPage } from '../../src/services/gateway/browse/pages.ts'
 import type { Selection } from '../../src/services/gateway/browse/selection.ts'
 import { buildBatch, updateBatchCrc } from '../../src/wire/build-batch.ts'
@@ -58,6 +59,7 @@ async function bytesRead(batches: number, segmentBytes: number): Promise<{ first
     const request = {
       gateway: node.broker.gateway('User:a'),
       clock: machineClock,
+      kept: { leftovers: new Leftovers(machineClock), caller: 'a' },
       signal: new AbortController().signal,
     }
     read = 0

@@ -4,6 +4,7 @@ import type { AssembledBroker } from '../../../assembly/broker.ts'
 import { array, integer, nullable, object, oneOf, string } from '../../../base/json-schema.ts'
 import type { Done, Refused } from '../../../engine/api/refusals.ts'
 import { exportFormats, type ScanOutput, type Search, searchFields } from '../../../io/record-scan.ts'
+import { Leftovers } from '../../../services/gateway/browse/leftovers.ts'
 import { errorMessageOf, readPage } from '../../../services/gateway/browse/pages.ts'
 import type { PageRecord } from '../../../services/gateway/browse/types.ts'
 import * as schemas from '../../../services/gateway/browse/types.ts'
@@ -11,6 +12,7 @@ import { beginExport, readOne } from '../../../services/gateway/browse/whole-rec
 import type { Gateway } from '../../../services/gateway/gateway.ts'
 import { kindOfRefusal } from '../../../services/gateway/refusal-kinds.ts'
 import { exportHead } from '../../../wire/record-export.ts'
+import { keyOfCaller } from '../../auth/caller.ts'
 import { HttpProblem } from '../problem.ts'
 import { choiceIn, integerIn, parametersIn } from '../query.ts'
 import { type ReadCall, type Routes, read, StreamedResponse } from '../route.ts'
@@ -113,9 +115,10 @@ async function listRecords(seen: CallerView, { params, query, signal }: ReadCall
   const selection = selectionIn(params.name, given)
   const limit = integerIn(given.limit ?? String(pageLimit.byDefault), 'limit', 1, pageLimit.max)
   const columns = columnsIn(given.columns)
+  const kept = { leftovers: limitsOf(seen).leftovers, caller: keyOfCaller(seen.caller) }
   const { page } = await inTurn(seen, async gateway => {
     const refusal = await searchRefusal(gateway, selection.topic, selection.filter.search)
-    return refusal ?? readPage({ gateway, clock: seen.clock, signal: signal(), selection, limit, columns })
+    return refusal ?? readPage({ gateway, clock: seen.clock, signal: signal(), selection, limit, columns, kept })
   })
   // A read that shutdown interrupted would wrongly report its partitions as unavailable, so fail the request instead.
   if (signal().aborted) throw new HttpProblem('UNAVAILABLE', 'the node is stopping', 'try again, at any node')
@@ -181,11 +184,21 @@ async function searchRefusal(gateway: Gateway, topic: string, search: Search | n
   return 'refusal' in done.scanned ? { error: 'INVALID_REGULAR_EXPRESSION', message: done.scanned.refusal } : null
 }
 
-const limits = new WeakMap<AssembledBroker, { readonly turns: ConcurrentReadLimiter; downloads: number }>()
+interface ReadLimits {
+  readonly turns: ConcurrentReadLimiter
+  readonly leftovers: Leftovers
+  downloads: number
+}
+
+const limits = new WeakMap<AssembledBroker, ReadLimits>()
 
 function limitsOf(seen: CallerView) {
   const broker = seen.broker()
-  const found = limits.get(broker) ?? { turns: new ConcurrentReadLimiter(4, 64), downloads: 0 }
+  const found = limits.get(broker) ?? {
+    turns: new ConcurrentReadLimiter(4, 64),
+    leftovers: new Leftovers(seen.clock),
+    downloads: 0,
+  }
   limits.set(broker, found)
   return found
 }

@@ -1,7 +1,6 @@
 /**
  * A cursor is a position in a topic: one offset for each selected partition, meaning the point just before that offset.
- * The client holds the cursor, so nodes keep no state between pages and any node can serve the next one. The same
- * cursor works in both directions.
+ * The client holds the cursor, so any node can serve the next page. The same cursor works in both directions.
  */
 import type { Topic } from '../../../engine/api/storage.ts'
 

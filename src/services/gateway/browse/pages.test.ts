@@ -11,6 +11,7 @@ import { compress } from '../../../platform/compute/compress.ts'
 import { scanRecords } from '../../../platform/compute/record-scan.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
+import { Leftovers } from './leftovers.ts'
 import { readPage } from './pages.ts'
 import type { Selection } from './selection.ts'
 import type { RecordsPage } from './types.ts'
@@ -48,8 +49,16 @@ test('paging through a topic, oldest or newest first, returns each matching reco
   // By this clock each page is out of time after its first progress.
   let ticks = 0
   const hurried = { ...machineClock, monotonicMs: () => ++ticks * 10_000 }
+  const shared = { leftovers: new Leftovers(machineClock), caller: 'a' }
   const page = async (selection: Selection, limit: number, clock = machineClock) => {
-    const done = await readPage({ gateway, clock, signal: new AbortController().signal, selection, limit })
+    const done = await readPage({
+      gateway,
+      clock,
+      signal: new AbortController().signal,
+      selection,
+      limit,
+      kept: shared,
+    })
     assert.ok(done.error === 'NONE', done.error)
     return done.page
   }
@@ -95,4 +104,91 @@ test('paging through a topic, oldest or newest first, returns each matching reco
     assert.deepEqual(back.records.toReversed(), first.records)
     assert.equal(first.older.offsets + first.newer.offsets + 30, kept.length)
   }
+})
+
+/** A topic whose records are dealt out to its partitions in turn, as keys do, with one batch in each partition. */
+async function dealtTopic(partitions: number, records: number) {
+  const work = { scans: 0, previews: 0 }
+  const counting: Compute = {
+    ...inlineCompute,
+    async scanRecords(job) {
+      const scanned = scanRecords(job)
+      work.scans++
+      if ('entries' in scanned) work.previews += scanned.entries.length
+      return scanned
+    },
+  }
+  const node = await startNode(new MemoryDisk(), { compute: counting })
+  const gateway = node.broker.gateway('User:a')
+  const made = await gateway.createTopic('t', { partitions })
+  assert.ok(made.error === 'NONE')
+  const beganMs = Date.now() - records
+  const append = async ({ index }: { index: number }) => {
+    const times = Array.from({ length: records / partitions }, (_, i) => beganMs + i * partitions + index)
+    const drafts = times.map(timestampMs => ({ timestampMs, value: Buffer.from('order') }))
+    assert.equal((await gateway.produce('t', index, drafts)).error, 'NONE')
+  }
+  await Promise.all(made.topic.partitions.map(append))
+  const time = { ms: 0 }
+  const clock = { ...machineClock, monotonicMs: () => time.ms }
+  const leftovers = new Leftovers(clock)
+  const page = async (after: RecordsPage | null, caller = 'a', isNewestFirst = true) => {
+    const from = after && { cursor: (isNewestFirst ? after.older : after.newer).cursor }
+    const selection = {
+      topic: 't',
+      partitions: null,
+      isNewestFirst,
+      from,
+      filter: { search: null, hidesAborted: false },
+    }
+    const signal = new AbortController().signal
+    const done = await readPage({ gateway, clock, signal, selection, limit: 100, kept: { leftovers, caller } })
+    assert.ok(done.error === 'NONE', done.error)
+    return done.page
+  }
+  return { work, time, page, topic: made.topic, [Symbol.asyncDispose]: () => node[Symbol.asyncDispose]() }
+}
+
+for (const partitions of [4, 50]) {
+  test(`pages of ${partitions} partitions preview each record once, and seldom read a batch again`, async () => {
+    await using dealt = await dealtTopic(partitions, 4_000)
+    for (const isNewestFirst of [true, false]) {
+      Object.assign(dealt.work, { scans: 0, previews: 0 })
+      let page = await dealt.page(null, 'a', isNewestFirst)
+      assert.ok(dealt.work.previews <= 300, `${dealt.work.previews} previews for a page of 100`)
+      const times = page.records.map(({ timestampMs }) => timestampMs)
+      while (!page.done) {
+        page = await dealt.page(page, 'a', isNewestFirst)
+        assert.equal(page.scanned, page.records.length)
+        times.push(...page.records.map(({ timestampMs }) => timestampMs))
+      }
+      const expected = Array.from({ length: 4_000 }, (_, i) => times[0]! + (isNewestFirst ? -i : i))
+      assert.deepEqual(times, expected)
+      assert.equal(dealt.work.previews, 4_000)
+      assert.ok(dealt.work.scans <= 8 * partitions, `${dealt.work.scans} scans for 40 pages`)
+    }
+  })
+}
+
+test('a page does not show what an earlier page has left if it was trimmed, is old or was read for another caller', async () => {
+  await using dealt = await dealtTopic(4, 4_000)
+  const previewsOf = async (after: RecordsPage, caller: string) => {
+    const before = dealt.work.previews
+    await dealt.page(after, caller)
+    return dealt.work.previews - before
+  }
+  const cold = await previewsOf(await dealt.page(null), 'b')
+  assert.ok(cold >= 100)
+  assert.equal(dealt.work.previews, 2 * cold, 'the page of b costs as much as a first page')
+
+  const second = async () => dealt.page(await dealt.page(null))
+  assert.equal(await previewsOf(await second(), 'a'), 0)
+  const page = await second()
+  dealt.time.ms += 11_000
+  assert.ok((await previewsOf(page, 'a')) >= 100)
+
+  const oldest = await dealt.page(null, 'a', false)
+  await dealt.topic.partitions[0]!.deleteRecords(30 as never)
+  const { records } = await dealt.page(oldest, 'a', false)
+  assert.equal(records.find(({ partition }) => partition === 0)?.offset, 30)
 })

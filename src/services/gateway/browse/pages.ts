@@ -6,6 +6,9 @@
  * The merge is lazy. Each partition has a current time: the timestamp of its next matching record, or else the time up
  * to which it was scanned. The partition that comes first by that time either supplies its record or is scanned
  * further. A partition with nothing for this page is therefore read little or not at all.
+ *
+ * A partition first previews only its share of the page. The share grows if the partition needs more, and with each page
+ * that the client reads in a row, because the next page gets what is left (`leftovers.ts`).
  */
 import { forEachConcurrently } from '../../../base/concurrently.ts'
 import type { Done, Refused } from '../../../engine/api/refusals.ts'
@@ -14,6 +17,7 @@ import { type FieldPaths, isSearch, type RecordPreview, type UnreadableBatch } f
 import type { Gateway } from '../gateway.ts'
 import { kindOfRefusal } from '../refusal-kinds.ts'
 import { encodeCursor } from './cursor.ts'
+import type { Leftover, Leftovers, PageLeftovers } from './leftovers.ts'
 import { PartitionScan } from './partition-scan.ts'
 import { type PartitionPosition, placesOf, readsAtOnce, type Selection } from './selection.ts'
 import type { PageGap, PageRecord, RecordsPage } from './types.ts'
@@ -34,6 +38,8 @@ const firstStepsMsMax = 5_000
  */
 const pageBytes = 4 << 20
 const previewBytes = 1_024
+/** The most pages that a scan reads ahead for a client that goes from page to page. */
+const aheadPagesMax = 32
 
 export interface PageRequest {
   readonly gateway: Gateway
@@ -42,6 +48,8 @@ export interface PageRequest {
   readonly selection: Selection
   readonly limit: number
   readonly columns?: readonly FieldPaths[]
+  /** Callers with the same name must have the same permissions. */
+  readonly kept: { readonly leftovers: Leftovers; readonly caller: string }
 }
 
 interface Lane {
@@ -54,6 +62,9 @@ interface Lane {
   hasStepped: boolean
   /** Number of records that this partition's scan has compared with the filter. */
   count: number
+  /** How many records of a page the next step expects to supply. */
+  share: number
+  readAtMs: number
 }
 
 export async function readPage(request: PageRequest): Promise<Done<{ readonly page: RecordsPage }>> {
@@ -61,10 +72,15 @@ export async function readPage(request: PageRequest): Promise<Done<{ readonly pa
   const found = await placesOf(gateway, selection, pagePartitionsMax, signal)
   if (found.error !== 'NONE') return found
   const { topic, places } = found
-  const merge = new RecordPageMerger(request, places)
+  const { leftovers, caller } = request.kept
+  const keyAt = (positions: number[]) =>
+    JSON.stringify([caller, topic.id, { ...selection, from: positions }, request.columns])
+  const began = places.map(({ position }) => position)
+  const merge = new RecordPageMerger(request, places, leftovers.take(keyAt(began)))
   const refusal = await merge.run()
   if (refusal !== null) return refusal
-  const [began, reached] = [places.map(({ position }) => position), merge.positions()]
+  const reached = merge.positions()
+  leftovers.keep(keyAt(reached), merge.leftovers())
   const [older, newer] = selection.isNewestFirst ? [reached, began] : [began, reached]
   const sideOf = (positions: number[], beyond: (position: number, range: PartitionPosition['range']) => number) => ({
     cursor: encodeCursor(topic, positions),
@@ -95,22 +111,30 @@ class RecordPageMerger {
   readonly #request: PageRequest
   readonly #isBackward: boolean
   readonly #lanes: readonly Lane[]
+  readonly #pagesBefore: number
   /** An error that fails the whole request, not just one partition. */
   #refusal: Refused | null = null
   #hasAdvanced = false
 
-  constructor(request: PageRequest, places: readonly PartitionPosition[]) {
+  constructor(request: PageRequest, places: readonly PartitionPosition[], before: PageLeftovers) {
     const { selection, limit } = request
     this.#request = request
     this.#isBackward = selection.isNewestFirst
-    this.#lanes = places.map(place => {
+    this.#pagesBefore = before.pages
+    const share = Math.ceil((1.25 * limit) / places.length) + 1
+    this.#lanes = places.map((place, i) => {
       const { start, end, bytes } = place.range
       const recordBytes = bytes / Math.max(end - start, 1)
       const wanted = isSearch(selection.filter) ? pageBytes : recordBytes * limit
       const stepBytes = Math.min(wanted, pageBytes / 4 / places.length)
-      const scan = new PartitionScan(place.source, place.range, place.position, this.#isBackward, stepBytes)
+      const scanAt = (position: number) =>
+        new PartitionScan(place.source, place.range, position, this.#isBackward, stepBytes)
+      const left = before.partitions[i]
+      if (left && isStillStored(left, place))
+        return { ...left, place, scan: scanAt(left.position), hasStepped: true, share }
+      const scan = scanAt(place.position)
       const boundMs = this.#isBackward ? newestBefore(place, scan.position) : Number.NEGATIVE_INFINITY
-      return { place, scan, waiting: [], boundMs, hasStepped: false, count: 0 }
+      return { place, scan, waiting: [], boundMs, hasStepped: false, count: 0, share, readAtMs: 0 }
     })
   }
 
@@ -118,21 +142,33 @@ class RecordPageMerger {
     return this.#front() === null
   }
 
-  /** Number of records scanned. Excludes those beyond the end of the page, because the next page scans them again. */
+  /** Number of records scanned. Excludes those beyond the end of the page, because the next page counts them. */
   get scanned(): number {
-    const positions = this.positions()
-    const passed = ({ place, count }: Lane, i: number) =>
-      Math.min(count, Math.abs((positions[i] as number) - place.position))
-    return this.#lanes.reduce((sum, lane, i) => sum + passed(lane, i), 0)
+    return this.#lanes.reduce((sum, lane) => sum + this.#passed(lane), 0)
+  }
+
+  #passed(lane: Lane): number {
+    return Math.min(lane.count, Math.abs(this.#positionOf(lane) - lane.place.position))
   }
 
   /** Returns where the next page begins in each partition: just before the first record that is not on this page. */
   positions(): number[] {
-    return this.#lanes.map(({ waiting, scan }) => {
-      const next = waiting.at(-1)
-      if (next === undefined) return scan.position
-      return this.#isBackward ? ('end' in next ? next.end : next.offset + 1) : next.offset
+    return this.#lanes.map(lane => this.#positionOf(lane))
+  }
+
+  #positionOf({ waiting, scan }: Lane): number {
+    const next = waiting.at(-1)
+    if (next === undefined) return scan.position
+    return this.#isBackward ? ('end' in next ? next.end : next.offset + 1) : next.offset
+  }
+
+  leftovers(): PageLeftovers {
+    const partitions = this.#lanes.map(lane => {
+      const { waiting, scan, boundMs, count, readAtMs } = lane
+      if (waiting.length === 0) return null
+      return { waiting, position: scan.position, boundMs, count: count - this.#passed(lane), readAtMs }
     })
+    return { pages: this.#pagesBefore + 1, partitions }
   }
 
   async run(): Promise<Refused | null> {
@@ -165,13 +201,16 @@ class RecordPageMerger {
 
   /** Returns the partition that is next in the merge. On equal times, a partition with a record ready wins. */
   #front(): Lane | null {
-    let [front, best] = [null as Lane | null, Number.NEGATIVE_INFINITY]
+    let front = null as Lane | null
+    let best = Number.NEGATIVE_INFINITY
     for (const lane of this.#lanes) {
       if (!isOpen(lane)) continue
       const timeMs = lane.waiting.at(-1)?.timestampMs ?? lane.boundMs
       const rank = this.#isBackward ? timeMs : -timeMs
       const winsTie = rank === best && lane.waiting.length > 0 && front?.waiting.length === 0
-      if (front === null || rank > best || winsTie) [front, best] = [lane, rank]
+      if (front !== null && rank <= best && !winsTie) continue
+      front = lane
+      best = rank
     }
     return front
   }
@@ -185,11 +224,17 @@ class RecordPageMerger {
 
   async #step(lane: Lane): Promise<void> {
     if (this.#refusal !== null) return
+    const { selection, limit, clock } = this.#request
+    const pages = Math.min(2 ** this.#pagesBefore, aheadPagesMax)
+    // A search gains nothing from a share, because it looks through a whole batch for however few matches.
+    const recordsMax = isSearch(selection.filter) ? this.#room : Math.min(lane.share, limit) * pages
+    lane.share *= 4
     lane.hasStepped = true
+    lane.readAtMs = clock.monotonicMs()
     const done = await lane.scan.step({
-      filter: this.#request.selection.filter,
+      filter: selection.filter,
       output: { as: 'previews', fieldBytesMax: previewBytes, columns: this.#request.columns ?? [] },
-      recordsMax: this.#room,
+      recordsMax,
       bytesMax: pageBytes / this.#lanes.length,
     })
     if (done.error !== 'NONE') {
@@ -204,6 +249,11 @@ class RecordPageMerger {
     lane.count += done.scanned?.count ?? 0
     if (lane.waiting.length === 0) this.#hasAdvanced = true
   }
+}
+
+/** False if a trim or a loss has removed some of the records since, or if the leader could not tell. */
+function isStillStored(left: Leftover, { range, position, problem }: PartitionPosition): boolean {
+  return problem === null && [position, left.position].every(offset => offset >= range.start && offset <= range.end)
 }
 
 const isOpen = ({ place, scan, waiting }: Lane) => place.problem === null && (waiting.length > 0 || !scan.isDone)
