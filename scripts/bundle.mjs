@@ -5,6 +5,7 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
+import { minifySync } from 'rolldown/utils'
 import { consoleFiles } from './console.mjs'
 
 const entries = {
@@ -51,10 +52,16 @@ const inLines = {
   },
 }
 
-/** Keeps private members' names for stack traces, by disguising `#name`, which the minifier would always rename. */
+/**
+ * Keeps the names of private methods for stack traces, by disguising `#name`, which the minifier would always rename.
+ * Fields do not show there. The minifier's own names have up to two letters, so no kept one may be as short.
+ */
 const privateNamesKept = {
   name: 'private-names-kept',
-  renderChunk: code => code.replace(/(?<=[.\s*(!])#(?=[a-z])/g, '__private__'),
+  renderChunk(code) {
+    const called = new Set(code.match(/#[a-z]\w{2,}(?=\()/g))
+    return code.replace(/(?<=[.\s*(!])#[a-z]\w*/g, name => (called.has(name) ? `__private__${name.slice(1)}` : name))
+  },
   generateBundle(_options, files) {
     for (const file of Object.values(files)) file.code &&= file.code.replaceAll('__private__', '#')
   },
@@ -62,6 +69,15 @@ const privateNamesKept = {
 
 /** Stack traces and profiles show these names. */
 const keepNames = { function: true, class: true }
+
+/** Only test runners load the second copy of the broker, so it keeps only the names of classes and public methods. */
+const smallBroker = {
+  name: 'small-broker',
+  renderChunk(code, { fileName, moduleIds }) {
+    if (!moduleIds.some(id => id.endsWith(join('src', 'embed', 'broker.ts')))) return null
+    return minifySync(fileName, code, { mangle: { toplevel: true, keepNames: { ...keepNames, function: false } } }).code
+  },
+}
 
 /** Takes the errors from their own entry, so that all entry points have the same class `TidelogError`. */
 const sharedErrors = {
@@ -87,16 +103,17 @@ function bundle({ names, format, ending, bundled = [], plugins = [], sources = e
       !isResolved && /^[^./]/.test(name) && !name.startsWith('@oxc-project/runtime/') && !bundled.includes(name),
     logLevel: 'warn',
     experimental: { attachDebugInfo: 'none' },
-    plugins: [inLatin1, format === 'esm' && [inLines, privateNamesKept], ...plugins],
+    plugins: [...plugins, inLatin1, format === 'esm' && [inLines, privateNamesKept]],
     output: {
       dir,
       format,
       entryFileNames: `[name].${ending}`,
       chunkFileNames: `[name]-[hash].${ending}`,
+      // Hundreds of imports repeat the hashes, which do not compress.
+      hashCharacters: 'hex',
       dynamicImportInCjs: false,
       keepNames: true,
       comments: false,
-      // Functions and classes keep their names. Only test runners load the second copy of the broker, so it needs no lines.
       minify: {
         mangle: { toplevel: true, keepNames },
         compress: { keepNames },
@@ -117,6 +134,7 @@ await bundle({
   format: 'cjs',
   ending: 'cjs',
   bundled: ['jose'],
+  plugins: [smallBroker],
 })
 const jose = dirname(createRequire(import.meta.url).resolve('jose/package.json'))
 copyFileSync(join(jose, 'LICENSE.md'), join(root, 'dist', 'jose-LICENSE.md'))
