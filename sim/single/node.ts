@@ -314,6 +314,7 @@ const schemaJobs: SchemaJobs = {
   identify: ({ source: { text } }) => ({ hash: text, text, problem: null }),
   conflicts: ({ reader, writer }) => (reader.text.endsWith(` after ${writer.text.split(' ')[0]}`) ? [] : ['not next']),
   convert: ({ source }) => source.text,
+  serialize: () => ({ encoded: [], problem: 'the simulator encodes no values' }),
 }
 
 /** Only the codecs that are built into Node. */

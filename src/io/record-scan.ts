@@ -29,6 +29,8 @@ export interface RecordFilter {
   readonly hidesAborted: boolean
   /** Only records of this time or later. */
   readonly sinceMs?: number
+  /** Only records of this time or earlier, and none without a timestamp. */
+  readonly untilMs?: number
   /** Only records whose value meets all of these. */
   readonly where?: readonly FieldCondition[]
 }
@@ -71,7 +73,13 @@ export type ScanOutput =
   | { readonly as: 'previews'; readonly fieldBytesMax: number; readonly columns?: readonly FieldPaths[] }
   /** Outputs only the raw bytes of that field. */
   | { readonly as: 'key' | 'value' }
-  | { readonly as: ExportFormat; readonly topic: string; readonly partition: number }
+  /** Only CSV has `columns`. */
+  | {
+      readonly as: ExportFormat
+      readonly topic: string
+      readonly partition: number
+      readonly columns?: readonly FieldPaths[]
+    }
 
 export interface Scanned {
   /** The record previews and unreadable batches, in scan order. Empty for an export. */

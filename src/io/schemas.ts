@@ -44,6 +44,11 @@ export interface SchemaJobs {
   identify(job: { source: SchemaSource; salt: string; skipsEntries?: boolean }): Identity
   conflicts(job: { reader: SchemaSource; writer: SchemaSource; successor?: Successor | undefined }): string[]
   convert(job: { source: SchemaSource; isSerialized: boolean; hasEntriesLast?: boolean }): string
+  /** Encodes JSON values, up to the first that does not fit. A JSON Schema only gives its id, and validates nothing. */
+  serialize(job: { source: KnownSchema; message: string | undefined; values: readonly (Uint8Array | null)[] }): {
+    encoded: (Uint8Array | null)[]
+    problem: string | null
+  }
   /** Those of `names` that are the full names of the schema's records. `imported` is the text of its only reference. */
   recordsAmong(job: { type: SchemaType; text: string; imported: string | null; names: readonly string[] }): string[]
 }

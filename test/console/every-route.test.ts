@@ -40,6 +40,7 @@ const bodiesFor = ({ topic, queue, topicId = 'AAAAAAAAAAAAAAAAAAAAAQ', receipt =
   'POST /api/v1/session': {},
   'POST /api/v1/topics': { name: `${topic}-new` },
   'POST /api/v1/topics/{name}/records': { records: [{ key: 'k', value: { base64: '/w==' }, headers: { a: 'b' } }] },
+  'POST /api/v1/topics/{name}/records/check': { records: [{ value: 'v' }] },
   'POST /api/v1/topics/{name}/partitions': { count: 5 },
   'PATCH /api/v1/topics/{name}/configs': { changes: [{ name: 'retention.ms', from: null, to: '86400000' }] },
   'POST /api/v1/groups/{name}/reset': { moves: [{ topic, topicId, partition: 0, from: 1, to: 2 }] },
@@ -77,6 +78,7 @@ const bodiesFor = ({ topic, queue, topicId = 'AAAAAAAAAAAAAAAAAAAAAQ', receipt =
 
 const requiredQueries = ({ user = 'eve', topic, queue }: Names): Readonly<Record<string, Record<string, string>>> => ({
   'GET /api/v1/topics/{name}/trim': { to: 'latest' },
+  'GET /api/v1/topics/{name}/retention': { ms: '1', bytes: '1' },
   'GET /api/v1/groups/{name}/reset': { to: 'earliest' },
   'GET /api/v1/groups/{name}/jobs': { topic: queue, state: 'locked' },
   'GET /api/v1/groups/{name}/history': { topic: queue },

@@ -3,10 +3,17 @@
  * nested value needs no memory, and a number keeps all its digits. It does not check that the text is valid JSON.
  */
 import type { FieldCondition, FieldPaths } from '../../io/record-scan.ts'
+import type { Decoded } from '../../io/schemas.ts'
+import type { KafkaRecord } from '../../wire/records.ts'
 
 const [quote, backslash, comma, colon] = [0x22, 0x5c, 0x2c, 0x3a]
 const [openObject, closeObject, openArray, closeArray] = [0x7b, 0x7d, 0x5b, 0x5d]
 const space = 0x20
+
+/** The text in which a record's fields are searched. */
+export function jsonOf({ value }: KafkaRecord, decoded: Decoded | undefined): Buffer {
+  return decoded !== undefined && 'json' in decoded ? Buffer.from(decoded.json) : (value ?? Buffer.alloc(0))
+}
 
 /** The JSON text of a field, or null if the value lacks it or is no JSON object or array. */
 export function fieldIn(json: Buffer, paths: FieldPaths): Buffer | null {
@@ -33,7 +40,7 @@ export function meets(json: Buffer, { field: paths, operator, operand }: FieldCo
   if (field === null) return false
   const [text, isString] = [textOf(field), field[0] === quote]
   if (operator === '~') return text.toLowerCase().includes(operand.toLowerCase())
-  const [found, wanted] = [numberIn(text), numberIn(operand)]
+  const [found, wanted] = [numberIn(text), numberIn(operand.trim().replace(/^\+(?=\d)/, ''))]
   // A string may hold a number, as Protobuf's 64-bit integers do. But the id "007" does not equal 7.
   if (operator === '=')
     return text === operand || (!isString && found !== null && wanted !== null && found >= wanted && found <= wanted)

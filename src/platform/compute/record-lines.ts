@@ -5,15 +5,41 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import type { ExportFormat, TransactionState, UnreadableBatch } from '../../io/record-scan.ts'
+import type { ExportFormat, FieldPaths, TransactionState, UnreadableBatch } from '../../io/record-scan.ts'
 import type { Decoded, DecodedFields } from '../../io/schemas.ts'
-import { csvSeparators } from '../../wire/record-export.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
+import { fieldIn, jsonOf, textOf } from './json-fields.ts'
 
 export interface LineTarget {
   readonly as: ExportFormat
   readonly topic: string
   readonly partition: number
+  readonly columns?: readonly FieldPaths[]
+}
+
+/** Excel splits at its locale's list separator, which is a semicolon wherever the decimal sign is a comma. */
+const separatorOf = (format: ExportFormat) => (format === 'csv-semicolon' ? ';' : ',')
+
+/**
+ * Returns the start of an export file. For CSV, that is the column names after a byte order mark, without which Excel
+ * does not read the file as UTF-8.
+ */
+export function exportHead(format: ExportFormat, columns: readonly FieldPaths[]): string {
+  if (format === 'jsonl') return ''
+  const chosen = columns.map(paths => textCell(paths.join('|')))
+  const names = [
+    'topic',
+    'partition',
+    'offset',
+    'timestamp',
+    'key',
+    ...chosen,
+    'value',
+    'headers',
+    'transaction',
+    'note',
+  ]
+  return `\ufeff${names.join(separatorOf(format))}\r\n`
 }
 
 export function recordLine(
@@ -21,7 +47,7 @@ export function recordLine(
   record: KafkaRecord & DecodedFields,
   transaction: TransactionState | null,
 ): string {
-  const { as, topic, partition } = target
+  const { as, topic, partition, columns = [] } = target
   const { offset, timestampMs, key, value, keyDecoded, valueDecoded } = record
   const headers = record.headers.map(header => ({ key: header.key, ...jsonField('value', header.value) }))
   if (as === 'jsonl') {
@@ -29,18 +55,21 @@ export function recordLine(
     return `${JSON.stringify({ topic, partition, offset, timestampMs, ...contents, ...(transaction && { transaction }) })}\n`
   }
   const notes = value === null ? ['tombstone'] : []
-  const cells = [
-    contentCell('key', key, keyDecoded, notes),
+  const keyCell = textCell(contentCell('key', key, keyDecoded, notes))
+  const json = columns.length > 0 ? jsonOf(record, valueDecoded) : null
+  const fields = json === null ? [] : columns.map(paths => fieldCell(as, paths.join('|'), fieldIn(json, paths), notes))
+  const texts = [
     contentCell('value', value, valueDecoded, notes),
     cutToCell('headers', headers.length === 0 ? '' : JSON.stringify(headers), notes),
   ]
-  return csvRow(target, record, [...cells, transaction ?? '', notes.join(' / ')])
+  return csvRow(target, record, [keyCell, ...fields, ...[...texts, transaction ?? '', notes.join(' / ')].map(textCell)])
 }
 
 export function unreadableLine(target: LineTarget, batch: UnreadableBatch): string {
-  const { as, topic, partition } = target
+  const { as, topic, partition, columns = [] } = target
   if (as === 'jsonl') return `${JSON.stringify({ topic, partition, ...batch })}\n`
-  return csvRow(target, batch, ['', '', '', '', `unreadable up to offset ${batch.end - 1}: ${batch.problem}`])
+  const note = textCell(`unreadable up to offset ${batch.end - 1}: ${batch.problem}`)
+  return csvRow(target, batch, [...columns.map(() => ''), '', '', '', '', note])
 }
 
 /**
@@ -74,6 +103,16 @@ function contentCell(name: string, bytes: Buffer | null, decoded: Decoded | unde
   return cutToCell(name, head.toString(isText ? 'utf8' : 'base64'), notes)
 }
 
+/** A spreadsheet keeps 15 digits of a number, so a longer one becomes text. */
+function fieldCell(format: ExportFormat, name: string, field: Buffer | null, notes: string[]): string {
+  if (field === null) return ''
+  const json = field.toString()
+  const isNumber = /^-?(?:0|[1-9]\d*)(?:\.\d+)?$/.test(json) && json.replace(/\D/g, '').length <= 15
+  if (isNumber) return format === 'csv-semicolon' ? json.replace('.', ',') : json
+  const text = textOf(field)
+  return textCell(cutToCell(name, Buffer.from(text).some(isControl) ? JSON.stringify(text) : text, notes))
+}
+
 function cutToCell(name: string, text: string, notes: string[]): string {
   if (text.length <= cellCharsMax) return text
   notes.push(`${name} cut`)
@@ -83,11 +122,11 @@ function cutToCell(name: string, text: string, notes: string[]): string {
 function csvRow(
   { as, topic, partition }: LineTarget,
   { offset, timestampMs }: { readonly offset: number; readonly timestampMs: number },
-  texts: readonly string[],
+  contents: readonly string[],
 ): string {
   const time = timestampMs < 0 ? '' : (new Date(timestampMs).toJSON() ?? `'${timestampMs}`)
-  const cells = [textCell(topic), partition, offset, time, ...texts.map(textCell)]
-  return `${cells.join(csvSeparators[as as keyof typeof csvSeparators])}\r\n`
+  const cells = [textCell(topic), partition, offset, time, ...contents]
+  return `${cells.join(separatorOf(as))}\r\n`
 }
 
 function textCell(text: string): string {

@@ -32,7 +32,7 @@ import {
 import { type KafkaRecord, readRecord } from '../../wire/records.ts'
 import { monotonicMs } from '../real-time.ts'
 import { decompress } from './decompress.ts'
-import { fieldIn, meets, textOf } from './json-fields.ts'
+import { fieldIn, jsonOf, meets, textOf } from './json-fields.ts'
 import { recordLine, unreadableLine } from './record-lines.ts'
 import { type Finder, finderOf } from './record-search.ts'
 
@@ -62,7 +62,7 @@ let timedContext: { work?: (() => Scanned) | null } | undefined
 
 export function scanRecords(job: Job, searchMsMax = searchMsMaxDefault): Scanned | ScanRefused {
   const { search, where = [] } = job.filter
-  const columns = (job.output.as === 'previews' && job.output.columns) || []
+  const columns = ('columns' in job.output && job.output.columns) || []
   if (search === null && where.length + columns.length === 0) return new RecordScan(job, null).run()
   const key = JSON.stringify([search, where, columns])
   if (tooSlow?.key === key && monotonicMs() < tooSlow.untilMs) return { refusal: tooSlow.refusal }
@@ -171,7 +171,8 @@ class RecordScan {
   /** Returns the positions of a batch's selected records: at most the first `recordsMax` in scan direction. */
   #select(header: BatchHeader, plain: Buffer): number[] {
     const { from, to, isBackward, filter, recordsMax } = this.#job
-    const { sinceMs = Number.NEGATIVE_INFINITY } = filter
+    const { untilMs = Number.POSITIVE_INFINITY } = filter
+    const { sinceMs = filter.untilMs === undefined ? Number.NEGATIVE_INFINITY : 0 } = filter
     const isInRange = header.baseOffset >= from && endOf(header) <= to
     const mayBeInBytes = !isInRange || this.#finder?.mayBeIn(plain) !== false
     if (!mayBeInBytes && !this.#job.hasSchemas) {
@@ -194,8 +195,8 @@ class RecordScan {
       this.#count++
       if (isFirst || !isBackward) this.#reachedMs = record.timestampMs
       isFirst = false
-      if (record.timestampMs < sinceMs || (this.#finder !== null && this.#matchIn(record, mayBeInBytes) === null))
-        continue
+      if (record.timestampMs < sinceMs || record.timestampMs > untilMs) continue
+      if (this.#finder !== null && this.#matchIn(record, mayBeInBytes) === null) continue
       if (!this.#meetsConditions(record)) continue
       starts.push(start)
       if (!isBackward && starts.length === recordsMax) break
@@ -277,10 +278,6 @@ class RecordScan {
     this.#parts.push(bytes)
     this.#bytes += bytes.length
   }
-}
-
-function jsonOf({ value }: KafkaRecord, decoded: Decoded | undefined): Buffer {
-  return decoded !== undefined && 'json' in decoded ? Buffer.from(decoded.json) : (value ?? Buffer.alloc(0))
 }
 
 function columnsOf(json: Buffer, columns: readonly FieldPaths[]): (string | null)[] {

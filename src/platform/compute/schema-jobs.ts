@@ -19,7 +19,7 @@ import {
 import { encodeAvro } from '../schemas/avro/encode.ts'
 import { type AvroSchema, avro } from '../schemas/avro/format.ts'
 import type { Format } from '../schemas/format.ts'
-import { jsonEncoder } from '../schemas/json/encode.ts'
+import { jsonEncoder, unvalidatedJson } from '../schemas/json/encode.ts'
 import { jsonSchema } from '../schemas/json/format.ts'
 import { protobufEncoder } from '../schemas/protobuf/encode.ts'
 import {
@@ -117,6 +117,12 @@ export const schemaJobs: SchemaJobs = {
       return []
     }
   },
+  serialize({ values, ...job }) {
+    // The broker asks for this job, and must not run the code that ajv generates from a user's schema.
+    const { encoded, problem } = encodeValues({ ...job, values: pack(values) }, () => unvalidatedJson)
+    if (encoded.bytes.length > resultCharsMax) throw new Error(`the values take more than ${resultCharsMax >> 20} MiB`)
+    return { encoded: unpack(encoded), problem }
+  },
   convert({ source, isSerialized, hasEntriesLast }) {
     const format = formats[source.type]
     try {
@@ -153,11 +159,14 @@ export function decoderOf(schemas: SchemasById): (framed: Framed) => Decoded {
 }
 
 /** Encodes JSON values, up to the first that does not fit the schema. Each result begins with the schema's id. */
-export function encodeValues(job: { source: KnownSchema; message: string | undefined; values: Packed }) {
+export function encodeValues(
+  job: { source: KnownSchema; message: string | undefined; values: Packed },
+  forJson = jsonEncoder,
+) {
   const { source, message } = job
   const encode = {
     AVRO: () => encodeAvro.bind(null, (parse(source) as AvroSchema).root),
-    JSON: () => jsonEncoder(source),
+    JSON: () => forJson(source),
     PROTOBUF: () => protobufEncoder(parse(source) as ProtobufSchema, message),
   }[source.type]()
   const head = Buffer.alloc(5)

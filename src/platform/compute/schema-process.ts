@@ -43,6 +43,7 @@ const forSchemas: ProcessKind<SchemaWorkerJobs> = {
     scan: 5_000,
     decode: 5_000,
     encode: 10_000,
+    serialize: 5_000,
   },
   waitMsMax: 20_000,
   idleMsMax: 30_000,

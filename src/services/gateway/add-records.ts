@@ -179,23 +179,17 @@ function contentBytes({ key, value, headers = [] }: NewRecord): number {
   return bytes
 }
 
-function recordBytesMax({ settings }: Topic): number {
+export function recordBytesMax({ settings }: Topic): number {
   return Math.min(settings.maxMessageBytes, settings.segmentBytes) - batchHeaderBytes
 }
 
-function refusalOf(record: AddedRecord, topic: Topic): Refused | null {
+export function refusalOf(record: AddedRecord, topic: Topic): Refused | null {
   const { name, settings, partitions } = topic
   const { partition = 0, delayMs } = record
   if (partition >= partitions.length) {
     return invalid(`The topic ${name} has no partition ${partition}; its last is ${partitions.length - 1}.`)
   }
-  if (contentBytes(record) > recordBytesMax(topic)) {
-    const limit = settings.segmentBytes < settings.maxMessageBytes ? 'segment.bytes' : 'max.message.bytes'
-    return {
-      error: 'MESSAGE_TOO_LARGE',
-      message: `A record of ${contentBytes(record)} bytes exceeds ${limit} of ${name}.`,
-    }
-  }
+  if (contentBytes(record) > recordBytesMax(topic)) return tooLarge(contentBytes(record), topic)
   if (settings.compacts && record.key == null)
     return invalid(`The topic ${name} is compacted, so a record needs a key.`)
   if (delayMs === undefined) return null
@@ -204,6 +198,11 @@ function refusalOf(record: AddedRecord, topic: Topic): Refused | null {
   return invalid(
     `A delay of ${delayMs} ms outlasts the record; it must be less than retention.ms of ${name}. ${delayAdvice}`,
   )
+}
+
+export function tooLarge(bytes: number, { name, settings }: Topic): Refused {
+  const limit = settings.segmentBytes < settings.maxMessageBytes ? 'segment.bytes' : 'max.message.bytes'
+  return { error: 'MESSAGE_TOO_LARGE', message: `A record of ${bytes} bytes exceeds ${limit} of ${name}.` }
 }
 
 const invalid = (message: string): Refused => ({ error: 'INVALID_RECORD', message })

@@ -149,8 +149,9 @@ export const restOperations = {
 const operations = {
   ...restOperations,
   /** One line for each subject, without the texts. */
-  summaries: onRegistry(async (view, _, { subjectPrefix, after, limit }) => {
-    const subjects = await view.subjects(textIn(subjectPrefix), subject => subject > textIn(after))
+  summaries: onRegistry(async (view, _, { subjectPrefix, after, limit, id }) => {
+    const hasId = (subject: string) => id === undefined || view.versions(subject, true).some(one => one.id === id)
+    const subjects = await view.subjects(textIn(subjectPrefix), subject => subject > textIn(after) && hasId(subject))
     const all = subjects.values().flatMap((subject): SubjectSummary[] => {
       const versions = view.versions(subject)
       const latest = versions.at(-1)

@@ -30,3 +30,9 @@ export function jsonEncoder({ text, imports }: SchemaSource): (json: string) => 
     throw extra === undefined ? new Misfit(path, message) : new Misfit(`${path}.${extra}`, 'is not in the schema')
   }
 }
+
+/** Encodes as `jsonEncoder` does, but takes any JSON. */
+export function unvalidatedJson(json: string): Buffer {
+  parseInput(json, false)
+  return Buffer.from(compactJson(json))
+}

@@ -21,6 +21,8 @@ export const selectionParameters = [
   'cursor',
   'offset',
   'timeMs',
+  'sinceMs',
+  'untilMs',
   'search',
   'match',
   'case',
@@ -32,7 +34,7 @@ export const selectionParameters = [
 export type Parameters = Readonly<Record<string, string | undefined>>
 
 export function selectionIn(topic: string, given: Parameters): Selection {
-  const { partitions, order, aborted } = given
+  const { partitions, order, aborted, sinceMs, untilMs } = given
   return {
     topic,
     partitions: partitions === undefined ? null : partitionsIn(partitions),
@@ -42,6 +44,8 @@ export function selectionIn(topic: string, given: Parameters): Selection {
       search: searchIn(given),
       where: conditionsIn(given['where']),
       hidesAborted: choiceIn(aborted, 'aborted', ['show', 'hide']) === 'hide',
+      ...(sinceMs !== undefined && { sinceMs: integerIn(sinceMs, 'sinceMs', 0, placeMax) }),
+      ...(untilMs !== undefined && { untilMs: integerIn(untilMs, 'untilMs', 0, placeMax) }),
     },
   }
 }
@@ -85,10 +89,11 @@ function conditionsIn(text = ''): FieldCondition[] {
     const at = line.search(/[=~><]/)
     // Forms such as `a>=1` and `a = 1` would otherwise be read as comparisons with another text or field.
     const isOtherOperator = /^[^=~><]*(?:[! ][=~><]|[=><]=|<>)/.test(line)
-    if (at > 0 && !isOtherOperator) return { name: line.slice(0, at), operator: line[at], operand: line.slice(at + 1) }
+    const operand = line.slice(at + 1).replace(/^\\(?=\\*[=>])/, '')
+    if (at > 0 && !isOtherOperator) return { name: line.slice(0, at), operator: line[at], operand }
     throw wrongQuery(
       'where has a line that is no condition',
-      'give a field, one of = ~ > <, and a text, without spaces between them, as in total>100',
+      'give a field, one of = ~ > <, and a text, without spaces between them, as in total>100; put \\ before a text that begins with = or >',
     )
   })
   const fields = fieldsIn(

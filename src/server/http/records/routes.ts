@@ -4,6 +4,7 @@ import type { AssembledBroker } from '../../../assembly/broker.ts'
 import { array, integer, nullable, object, oneOf, string } from '../../../base/json-schema.ts'
 import type { Done, Refused } from '../../../engine/api/refusals.ts'
 import { exportFormats, type ScanOutput, type Search, searchFields } from '../../../io/record-scan.ts'
+import { exportHead } from '../../../platform/compute/record-lines.ts'
 import { Leftovers } from '../../../services/gateway/browse/leftovers.ts'
 import { errorMessageOf, readPage } from '../../../services/gateway/browse/pages.ts'
 import type { PageRecord } from '../../../services/gateway/browse/types.ts'
@@ -11,7 +12,6 @@ import * as schemas from '../../../services/gateway/browse/types.ts'
 import { beginExport, readOne } from '../../../services/gateway/browse/whole-records.ts'
 import type { Gateway } from '../../../services/gateway/gateway.ts'
 import { kindOfRefusal } from '../../../services/gateway/refusal-kinds.ts'
-import { exportHead } from '../../../wire/record-export.ts'
 import { keyOfCaller } from '../../auth/caller.ts'
 import { HttpProblem } from '../problem.ts'
 import { choiceIn, integerIn, parametersIn } from '../query.ts'
@@ -31,7 +31,9 @@ const selectionQuery = {
   order: { ...oneOf(['newest', 'oldest']), default: 'newest' },
   cursor: string('Of a page with the same partitions: `older` with the order newest, `newer` with the order oldest.'),
   offset: integer('Begin with this offset in each partition.'),
-  timeMs: integer('Begin with this time.'),
+  timeMs: integer('Begin with this time. An export takes it as `untilMs`, or with the order oldest as `sinceMs`.'),
+  sinceMs: integer('Only records with this timestamp or a later one.'),
+  untilMs: integer('Only records with this timestamp or an earlier one.'),
   search: { ...string('Only records that contain this.'), maxLength: searchCharsMax },
   match: { ...oneOf(['text', 'pattern'], 'Patterns have the syntax of RE2.'), default: 'text' },
   case: { ...oneOf(['ignore', 'match']), default: 'ignore' },
@@ -93,7 +95,11 @@ export const recordRoutes: Routes = {
     id: 'exportRecords',
     summary: 'Download all selected records',
     description: `${needs} Records come partition by partition, oldest first. On a failure the broker closes the connection.`,
-    query: { ...selectionQuery, format: { ...oneOf(exportFormats), default: 'jsonl' } },
+    query: {
+      ...selectionQuery,
+      format: { ...oneOf(exportFormats), default: 'jsonl' },
+      columns: string('Fields of a JSON or decoded value, which a CSV file has before the value.'),
+    },
     content: { 'application/x-ndjson': line, 'text/csv': string() },
     ...access,
     run: exportRecords,
@@ -150,16 +156,17 @@ async function recordAt(seen: CallerView, { params, query, signal }: ReadCall, o
 }
 
 async function exportRecords(seen: CallerView, { params, query, signal }: ReadCall): Promise<StreamedResponse> {
-  const given = parametersIn(query, [...selectionParameters, 'format'])
+  const given = parametersIn(query, [...selectionParameters, 'format', 'columns'])
   const selection = selectionIn(params.name, given)
   const format = choiceIn(given.format, 'format', exportFormats)
+  const columns = columnsIn(given.columns)
   const steps = await inTurn(seen, async gateway => {
     const refusal = await searchRefusal(gateway, selection.topic, selection.filter.search)
-    return refusal ?? beginExport(gateway, selection, format, signal())
+    return refusal ?? beginExport(gateway, selection, { format, columns }, signal())
   })
   const { turns } = limitsOf(seen)
   async function* chunks() {
-    yield exportHead(format)
+    yield exportHead(format, columns)
     for (;;) {
       const { lines } = succeeded(await turns.run(() => steps.next(), true))
       if (lines === null) return

@@ -5,12 +5,13 @@
 
 import { accessRoutes } from '../access/routes.ts'
 import { clusterRoutes } from '../cluster/routes.ts'
+import { checkRoute } from '../records/check-route.ts'
 import { recordRoutes } from '../records/routes.ts'
 import { topicRoutes } from '../topics/routes.ts'
 import { subjectRoutes } from './subjects.ts'
 
 export const consoleSubjects = {
-  Records: recordRoutes,
+  Records: { ...recordRoutes, ...checkRoute },
   Access: accessRoutes,
   Cluster: clusterRoutes,
   'Topics and groups': topicRoutes,

@@ -1,7 +1,7 @@
 /** The schema registry's subjects for the console. The registry itself loads with the first request. */
 import { array, integer, object, string } from '../../../base/json-schema.ts'
 import { subjectDetail, subjectSummary } from '../../../services/registry/summary.ts'
-import { parametersIn } from '../query.ts'
+import { integerIn, parametersIn } from '../query.ts'
 import { type Routes, read } from '../route.ts'
 import type { CallerView } from '../subject.ts'
 
@@ -17,10 +17,17 @@ export const subjectRoutes: Routes = {
   'GET /api/v1/subjects': read({
     id: 'listSubjects',
     summary: 'List the subjects of the schema registry',
-    query: { prefix: string('Only subjects that begin with this.') },
+    query: {
+      prefix: string('Only subjects that begin with this.'),
+      schemaId: integer('Only subjects that have this schema.'),
+    },
     response: object({ subjects: array(subjectSummary) }),
     ...access,
-    run: (seen, { query }) => ask(seen, 'summaries', { subjectPrefix: parametersIn(query, ['prefix']).prefix }),
+    run(seen, { query }) {
+      const { prefix, schemaId } = parametersIn(query, ['prefix', 'schemaId'])
+      const id = schemaId === undefined ? undefined : integerIn(schemaId, 'schemaId', 0)
+      return ask(seen, 'summaries', { subjectPrefix: prefix, id })
+    },
   }),
   'GET /api/v1/subjects/:name': read({
     id: 'describeSubject',

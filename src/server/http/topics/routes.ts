@@ -10,6 +10,7 @@ import type { RequestContext } from '../../../broker/request/context.ts'
 import type { Done } from '../../../engine/api/refusals.ts'
 import { deleteGroup, previewReset, resetGroup } from '../../../services/gateway/admin/group-changes.ts'
 import { groupConfigs } from '../../../services/gateway/admin/group-configs.ts'
+import { previewRetention } from '../../../services/gateway/admin/retention-preview.ts'
 import {
   createIfCurrent,
   deleteSeenTopic,
@@ -147,6 +148,16 @@ export const topicRoutes: Routes = {
     quotas,
     run: configure,
   },
+  'GET /api/v1/topics/:name/retention': read({
+    id: 'previewRetention',
+    summary: 'Count the records that other retention limits would delete',
+    description: 'Needs Describe on the topic.',
+    query: { ms: integer('As retention.ms; -1 for no limit.'), bytes: integer('As retention.bytes; -1 for no limit.') },
+    requiredQuery: ['ms', 'bytes'],
+    response: schemas.retentionPreview,
+    rule,
+    run: showRetention,
+  }),
   'GET /api/v1/topics/:name/trim': read({
     id: 'previewTrim',
     summary: 'Preview the deletion of old records',
@@ -290,6 +301,15 @@ export const topicRoutes: Routes = {
 
 function carryOut<T extends object>(gateway: Gateway, work: (context: RequestContext) => Promise<Done<T>>) {
   return resultOf<T>(gateway.withContext('admin', work))
+}
+
+function showRetention(seen: CallerView, call: ReadCall) {
+  const query = parametersIn(call.query, ['ms', 'bytes'])
+  // Kafka's limits reach 2^63, far beyond any record's age or any log's size.
+  const limitIn = (name: 'ms' | 'bytes') =>
+    /^\d{16,19}$/.test(query[name] ?? '') ? -1 : integerIn(query[name], name, -1)
+  const rules = { retentionMs: limitIn('ms'), retentionBytes: limitIn('bytes') }
+  return carryOut(seen.gateway(), context => previewRetention(context, lagDepsOf(seen), call.params.name, rules))
 }
 
 function showTrim(seen: CallerView, call: ReadCall) {

@@ -102,6 +102,7 @@ export const eventsOfRoutes: Readonly<Record<string, Declared>> = {
   'POST /api/v1/topics': ['topic created'],
   'DELETE /api/v1/topics/{name}': ['topic deleted'],
   'POST /api/v1/topics/{name}/records': records,
+  'POST /api/v1/topics/{name}/records/check': reads,
   'POST /api/v1/topics/{name}/partitions': ['topic grown'],
   'PATCH /api/v1/topics/{name}/configs': ['topic configured'],
   'POST /api/v1/topics/{name}/trim': ['records deleted'],

@@ -167,6 +167,12 @@ export const cut = { partition: integer(), before: integer('Records below this o
 export type TrimPreview = TypeOf<typeof trimPreview>
 export const trimPreview = object({ id: string(), partitions: array(object({ ...cut, ...range })) })
 
+export type RetentionPreview = TypeOf<typeof retentionPreview>
+export const retentionPreview = object({
+  records: integer('The offsets that the topic has.'),
+  deleted: integer('Those beyond the limits. A record stays until its whole segment is.'),
+})
+
 export type Move = ObjectOf<typeof move>
 export const move = {
   topic: string(),

@@ -85,6 +85,12 @@ test('paging through a topic, oldest or newest first, returns each matching reco
     const searching = { ...base, filter: { ...base.filter, search } }
     assert.deepEqual(await walk(base, 97), expected(kept))
     assert.deepEqual(await walk(searching, 7, hurried), expected(kept.filter(({ isNeedle }) => isNeedle)))
+    const range = { sinceMs: timeMs - 100, untilMs: timeMs }
+    const isInRange = ({ timestampMs }: (typeof all)[number]) => timestampMs >= range.sinceMs && timestampMs <= timeMs
+    assert.deepEqual(
+      await walk({ ...base, filter: { ...base.filter, ...range } }, 30),
+      expected(kept.filter(isInRange)),
+    )
     const isFromTime = (one: (typeof all)[number]) =>
       isNewestFirst ? one.timestampMs <= timeMs : one.timestampMs >= timeMs
     assert.deepEqual(await walk({ ...base, from: { timeMs } }, 500), expected(kept.filter(isFromTime)))

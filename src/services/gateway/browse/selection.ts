@@ -71,6 +71,8 @@ export async function placesOf(
   if (positions !== null && !fits) return invalid('The cursor is of other partitions.')
 
   const places = await rangesOf(gateway, topic, partitions, signal)
+  const { sinceMs } = selection.filter
+  if (sinceMs !== undefined) await forEachConcurrently(readsAtOnce, places, place => skipOlder(place, sinceMs))
   for (const [i, place] of places.entries()) {
     const { start, end } = place.range
     if (positions !== null) place.position = positions[i] ?? start
@@ -106,6 +108,21 @@ async function rangesOf(gateway: Gateway, topic: Topic, partitions: readonly Par
     else place.range = { ...place.range, start: marks.logStartOffset, end: marks.highWatermark }
   })
   return places
+}
+
+/**
+ * Lets the range begin with the first record at or after `sinceMs`. Its end cannot be narrowed likewise, because the index
+ * has only the highest timestamps, and any later record may have an old one.
+ */
+async function skipOlder(place: PartitionPosition, sinceMs: number): Promise<void> {
+  if (place.problem !== null || place.source.signal.aborted) return
+  const { start, end, bytes } = place.range
+  const sought = await seek(place, sinceMs)
+  if (sought.error !== 'NONE') place.problem = sought
+  else {
+    const first = Math.min(sought.offset ?? end, end)
+    place.range = { start: first, end, bytes: (bytes * (end - first)) / Math.max(end - start, 1) }
+  }
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 
 import type { Done } from '../../../engine/api/refusals.ts'
-import type { ExportFormat, RecordPreview, ScanOutput } from '../../../io/record-scan.ts'
+import type { ExportFormat, FieldPaths, RecordPreview, ScanOutput } from '../../../io/record-scan.ts'
 import type { Gateway } from '../gateway.ts'
 import { PartitionScan, stepBytesMax, stepBytesMin } from './partition-scan.ts'
 import { type PartitionPosition, placesOf, type Selection } from './selection.ts'
@@ -53,15 +53,16 @@ export interface ExportSteps {
 }
 
 /**
- * Starts an export of every record that a client would see by paging through `selection`, up to the partitions' current
- * end offsets. The output is always oldest first.
+ * Starts an export of every selected record, up to the partitions' current end offsets. The output is always oldest
+ * first.
  */
 export async function beginExport(
   gateway: Gateway,
-  selection: Selection,
-  format: ExportFormat,
+  asked: Selection,
+  { format, columns }: { readonly format: ExportFormat; readonly columns: readonly FieldPaths[] },
   signal: AbortSignal,
 ): Promise<Done<ExportSteps>> {
+  const selection = withTimeAsRange(asked)
   const found = await placesOf(gateway, selection, Number.POSITIVE_INFINITY, signal)
   if (found.error !== 'NONE') return found
   const problem = found.places.find(place => place.problem !== null)?.problem
@@ -70,7 +71,7 @@ export async function beginExport(
   const left = found.places.toReversed().map(({ source, range, position }) => {
     const [start, end] = isNewestFirst ? [range.start, Math.min(position, range.end)] : [position, range.end]
     const scan = new PartitionScan(source, { ...range, end }, start, false, stepBytesMax)
-    return { scan, output: { as: format, topic, partition: source.partition } }
+    return { scan, output: { as: format, topic, partition: source.partition, columns } }
   })
   return {
     error: 'NONE',
@@ -86,4 +87,15 @@ export async function beginExport(
       return done.error === 'NONE' ? { error: 'NONE', lines: done.scanned?.bytes ?? new Uint8Array() } : done
     },
   }
+}
+
+/** Timestamps may be out of order, so the records up to a time, or from it, are not those on one side of an offset. */
+function withTimeAsRange(selection: Selection): Selection {
+  const { from, filter, isNewestFirst } = selection
+  if (from === null || !('timeMs' in from)) return selection
+  const { sinceMs = from.timeMs, untilMs = from.timeMs } = filter
+  const limit = isNewestFirst
+    ? { untilMs: Math.min(untilMs, from.timeMs) }
+    : { sinceMs: Math.max(sinceMs, from.timeMs) }
+  return { ...selection, from: null, filter: { ...filter, ...limit } }
 }
