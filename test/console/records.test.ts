@@ -43,7 +43,7 @@ test('the records screen pages in both directions from a timestamp, and a copied
   await button(page, 'Load older').click()
   await status(page, '100 of about 130')
 
-  await page.getByLabel('Start').selectOption('From a time')
+  await page.getByLabel('Start').selectOption('Jump to a time')
   await page
     .getByLabel('Time', { exact: true })
     .fill(new Date(beganMs + 9_000).toISOString().slice(0, 19).replace(/:00$/, ''))

@@ -89,6 +89,8 @@ test('the console adds partitions and deletes records and topics, but spares a t
   // It must not submit: the dialog is used again below.
   await page.getByLabel('Offset', { exact: true }).press('Enter')
   await tab.check('topic-trim')
+  // Records that the preview has not shown must stay.
+  await new Promise(held => page.route('**/trim?to=*', held))
   await fill(broker, 'orders', [0, 0, 50])
   await dialogButton(page, 'Delete up to 250 records').click()
   await page.getByText('750', { exact: true }).waitFor()

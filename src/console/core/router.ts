@@ -15,7 +15,7 @@ export type Query = Readonly<Record<string, string | number | boolean | null | u
 export type Params = Readonly<Record<string, string>>
 
 export const place = new ObservableStore(parse(location.hash))
-addEventListener('hashchange', () => place.set(parse(location.hash)))
+addEventListener('hashchange', () => show(location.hash))
 
 export const usePlace = (): Place => useStore(place)
 
@@ -31,7 +31,36 @@ export function navigate(target: string, { replace = false } = {}): void {
     // Safari throws if the URL changes too often, as when the user holds down a key. Ignore that: the next navigation
     // updates the URL.
   }
-  place.set(parse(target))
+  show(target)
+}
+
+/** The two ways to end a navigation that was held. */
+export interface Leaving {
+  readonly leave: () => void
+  readonly stay: () => void
+}
+
+let askFirst: ((leaving: Leaving) => void) | null = null
+
+/** Until the returned function is called, a navigation to another screen or tab waits for `ask` to decide. */
+export function holdScreen(ask: (leaving: Leaving) => void): () => void {
+  const askBrowser = (event: Event) => event.preventDefault()
+  askFirst = ask
+  addEventListener('beforeunload', askBrowser)
+  return () => {
+    askFirst = null
+    removeEventListener('beforeunload', askBrowser)
+  }
+}
+
+function show(hash: string): void {
+  const next = parse(hash)
+  const { segments, query } = place.value
+  const leave = () => place.set(next)
+  // Closing the question also calls this after the user has left.
+  const stay = () => place.value !== next && navigate(href(segments, Object.fromEntries(query)))
+  if (askFirst === null || href(next.segments) === href(segments)) leave()
+  else askFirst({ leave, stay })
 }
 
 /**

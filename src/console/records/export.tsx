@@ -11,7 +11,7 @@ import { ProblemNotice } from '../ui/state.tsx'
 import { Text } from '../ui/text.tsx'
 import { toast } from '../ui/toast.tsx'
 import { download } from './bytes.ts'
-import { conditionsIn, describeCondition } from './fields.ts'
+import { conditionsIn, describeCondition, labelOf } from './fields.ts'
 import { type Filter, orderOf } from './filter.ts'
 
 const formats = [
@@ -29,14 +29,16 @@ const help: Readonly<Record<ExportFormat, string>> = {
 }
 
 export function ExportDialog({ filter, onClose }: { readonly filter: Filter; readonly onClose: () => void }) {
-  const { topic, selection, start, direction } = filter
+  const { topic, selection, start, direction, columns } = filter
   const [format, setFormat] = useState<ExportFormat>('jsonl')
   const [received, setReceived] = useState<number | null>(null)
   const [problem, setProblem] = useState<ApiProblem | null>(null)
   const closed = useMemo(() => new AbortController(), [])
   useEffect(() => () => closed.abort(), [])
+  const hasColumns = format !== 'jsonl' && columns.length > 0
   const save = async () => {
-    const path = apiPath(['topics', topic, 'export'], { ...selection, ...start, order: orderOf(direction), format })
+    const query = { ...selection, ...start, order: orderOf(direction), format, columns: hasColumns && columns.join() }
+    const path = apiPath(['topics', topic, 'export'], query)
     const name = `${topic}.${format === 'jsonl' ? 'jsonl' : 'csv'}`
     setProblem(null)
     setReceived(0)
@@ -49,13 +51,19 @@ export function ExportDialog({ filter, onClose }: { readonly filter: Filter; rea
       setReceived(null)
     }
   }
-  const { search, partitions, aborted, where } = selection
+  const { search, partitions, aborted, where, sinceMs, untilMs } = selection
   const wanted = [
     ...(search ? [search] : []),
-    ...conditionsIn(where ? String(where) : null).map(describeCondition),
+    ...conditionsIn(where ? String(where) : null).map(one => describeCondition(topic, one)),
   ].join(', and ')
   const { offset, timeMs } = start
   const from = offset ? `offset ${offset}` : timeMs ? dateTime(Number(timeMs)) : null
+  const limits = [
+    from && `${direction === 'older' ? 'up to' : 'from'} ${from}`,
+    sinceMs && `from ${dateTime(Number(sinceMs))}`,
+    untilMs && `up to ${dateTime(Number(untilMs))}`,
+  ]
+  const range = limits.filter(Boolean).join(' ')
   return (
     <Dialog title="Export records" onClose={onClose}>
       <Facts
@@ -64,9 +72,12 @@ export function ExportDialog({ filter, onClose }: { readonly filter: Filter; rea
             'Records',
             wanted ? <Text value={`All that match ${wanted}`} max={200} /> : 'All, not only those on the screen',
           ],
-          ['Range', from === null ? 'The whole topic' : `${direction === 'older' ? 'Up to' : 'From'} ${from}`],
+          ['Range', range === '' ? 'The whole topic' : `Records ${range}`],
           ['Partitions', <Text value={String(partitions || 'All')} max={200} />],
           ['Aborted records', aborted ? 'Left out' : 'Included, and marked'],
+          ...(hasColumns
+            ? [['Columns', <Text value={columns.map(one => labelOf(topic, one)).join(', ')} max={200} />] as const]
+            : []),
         ]}
       />
       <Select<ExportFormat> label="Format" options={formats} value={format} onChange={setFormat} help={help[format]} />

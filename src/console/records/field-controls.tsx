@@ -10,8 +10,17 @@ import { Dialog } from '../ui/dialog.tsx'
 import { Checkbox, Input, Select } from '../ui/form.tsx'
 import { Text } from '../ui/text.tsx'
 import { decodedOf } from './bytes.ts'
-import { setFilter } from './controls.tsx'
-import { conditionsIn, defaultColumnsOf, describeCondition, isField, labelOf, operators, pathsIn } from './fields.ts'
+import { setSearch } from './controls.tsx'
+import {
+  conditionOf,
+  conditionsIn,
+  defaultColumnsOf,
+  describeCondition,
+  isField,
+  labelOf,
+  operators,
+  pathsIn,
+} from './fields.ts'
 import type { Filter } from './filter.ts'
 
 const columnsMax = 12
@@ -26,7 +35,7 @@ export function FieldControls({ filter, records }: FieldsProps) {
   const [dialog, setDialog] = useState<'columns' | 'filter' | null>(null)
   const isUsed = filter.columns.length + conditions.length > 0 || dialog !== null
   if (!isUsed && !records.some(record => jsonOf(record) !== null)) return null
-  const setConditions = (next: readonly string[]) => setFilter({ where: next.join('\n') })
+  const setConditions = (next: readonly string[]) => setSearch({ where: next.join('\n') })
   const shared = { filter, records, onClose: () => setDialog(null) }
   return (
     <div class="toolbar records-fields">
@@ -38,12 +47,12 @@ export function FieldControls({ filter, records }: FieldsProps) {
       </Button>
       {conditions.map(condition => (
         <span key={condition} class="records-condition">
-          <Text value={describeCondition(condition)} clip max={200} />
+          <Text value={describeCondition(filter.topic, condition)} clip max={200} />
           <Button
             small
             kind="quiet"
             icon="close"
-            label={`Remove the filter ${visible(describeCondition(condition))}`}
+            label={`Remove the filter ${visible(describeCondition(filter.topic, condition))}`}
             onClick={() => setConditions(conditions.filter(one => one !== condition))}
           />
         </span>
@@ -92,7 +101,7 @@ function ColumnsDialog({ onClose, ...props }: DialogProps) {
           {fields.map(field => (
             <Checkbox
               key={field}
-              label={visible(labelOf(field))}
+              label={visible(labelOf(topic, field))}
               value={columns.includes(field)}
               disabled={columns.length >= columnsMax && !columns.includes(field)}
               onChange={on => setColumns(on ? [...columns, field] : columns.filter(one => one !== field))}
@@ -116,14 +125,18 @@ function ColumnsDialog({ onClose, ...props }: DialogProps) {
 const notAField = 'A path cannot contain , = ~ > or <.'
 
 function FilterDialog({ onClose, onAdd, ...props }: DialogProps & { readonly onAdd: (condition: string) => void }) {
+  const { topic } = props.filter
   const fields = useFields(props)
   const [typed, setTyped] = useState('')
   const [operator, setOperator] = useState<(typeof operators)[number][0]>('=')
   const [operand, setOperand] = useState('')
-  const field = fields.find(one => labelOf(one) === typed) ?? typed.trim()
+  const field = fields.find(one => labelOf(topic, one) === typed) ?? typed.trim()
   const apply = (event: Event) => {
     event.preventDefault()
-    onAdd(field + operator + operand)
+    // Enter in the first field only accepts a suggestion. A filter for an empty text would find nothing.
+    const [first, last] = (event.currentTarget as HTMLFormElement).querySelectorAll('input')
+    if (operand === '' && document.activeElement === first) return last?.focus()
+    onAdd(conditionOf(field, operator, operand))
     onClose()
   }
   return (
@@ -133,7 +146,7 @@ function FilterDialog({ onClose, onAdd, ...props }: DialogProps & { readonly onA
           label="Field"
           mono
           autofocus
-          suggestions={fields.map(labelOf)}
+          suggestions={fields.map(one => labelOf(topic, one))}
           value={typed}
           onChange={setTyped}
           error={field === '' || isField(field) ? null : notAField}

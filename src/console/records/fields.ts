@@ -14,7 +14,8 @@ const auditFields = new Map([
   ['data.outcome', 'Outcome'],
 ])
 
-export const labelOf = (field: string): string => auditFields.get(field) ?? field
+export const labelOf = (topic: string, field: string): string =>
+  (topic === auditTopic && auditFields.get(field)) || field
 
 export const defaultColumnsOf = (topic: string): string[] => (topic === auditTopic ? [...auditFields.keys()] : [])
 
@@ -33,10 +34,15 @@ export const operators = [
 /** Each condition is a field, an operator and a text, as in `total>100`. */
 export const conditionsIn = (where: string | null): string[] => [...new Set(where?.match(/[^\r\n]+/g))]
 
-export function describeCondition(condition: string): string {
+/** A backslash keeps the text's first character from being read as part of the operator. */
+export const conditionOf = (field: string, operator: string, operand: string): string =>
+  field + operator + operand.trim().replace(/^\\*[=>]/, '\\$&')
+
+export function describeCondition(topic: string, condition: string): string {
   const at = condition.search(/[=~><]/)
   const verb = operators.find(([sign]) => sign === condition[at])?.[1]
-  return verb === undefined ? condition : `${labelOf(condition.slice(0, at))} ${verb} ${condition.slice(at + 1)}`
+  const operand = condition.slice(at + 1).replace(/^\\(?=\\*[=>])/, '')
+  return verb === undefined ? condition : `${labelOf(topic, condition.slice(0, at))} ${verb} ${operand}`
 }
 
 /** Whether the text has none of the characters that separate fields and conditions. */

@@ -7,7 +7,7 @@ export type Direction = 'older' | 'newer'
 
 export interface Filter {
   readonly topic: string
-  /** The search and the partitions, as parameters of the API. */
+  /** The search, the time range and the partitions, as parameters of the API. */
   readonly selection: Query
   /** The fields of the value that the list shows instead of the value. */
   readonly columns: readonly string[]
@@ -20,7 +20,10 @@ export interface Filter {
 }
 
 export function filterIn(topic: string, query: URLSearchParams): Filter {
-  const search = query.get('q') ?? ''
+  const typed = query.get('q') ?? ''
+  // A pasted text often has a space at one end.
+  const search = query.has('pattern') ? typed : typed.trim()
+  const { fromMs, toMs } = rangeIn(query)
   const isLive = query.has('live')
   const how = { match: query.has('pattern') && 'pattern', case: query.has('case') && 'match', in: query.get('in') }
   return {
@@ -29,14 +32,28 @@ export function filterIn(topic: string, query: URLSearchParams): Filter {
       partitions: query.get('partition')?.replace(/\s/g, ''),
       aborted: query.get('aborted'),
       where: query.get('where'),
+      sinceMs: fromMs,
+      // The fields take whole seconds, and the last one belongs to the range.
+      untilMs: toMs === null ? null : toMs + 999,
       ...(search !== '' && { search, ...how }),
     },
     columns: columnsIn(topic, query),
     start: isLive ? {} : { offset: query.get('offset'), timeMs: query.get('time') },
     direction: query.get('order') === 'oldest' && !isLive ? 'newer' : 'older',
-    isSearch: search !== '' || Boolean(query.get('where')),
+    isSearch: search !== '' || Boolean(query.get('where')) || query.has('range'),
     isLive,
   }
+}
+
+/** Null leaves that end open. */
+export interface TimeRange {
+  readonly fromMs: number | null
+  readonly toMs: number | null
+}
+
+export function rangeIn(query: URLSearchParams): TimeRange {
+  const [, from, to] = /^(\d*)-(\d*)$/.exec(query.get('range') ?? '') ?? []
+  return { fromMs: from ? Number(from) : null, toMs: to ? Number(to) : null }
 }
 
 export const orderOf = (direction: Direction) => (direction === 'older' ? 'newest' : 'oldest')

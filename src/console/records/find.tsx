@@ -3,6 +3,7 @@
  * to it.
  */
 import { useEffect, useMemo, useState } from 'preact/hooks'
+import { refreshes } from '../core/api.ts'
 import { percent, plural } from '../core/format.ts'
 import { href, navigate, type Query, usePlace } from '../core/router.ts'
 import { useStore } from '../core/store.ts'
@@ -28,12 +29,13 @@ export function FindRecord() {
 export function SearchScreen() {
   const { query } = usePlace()
   const { selection, isSearch } = filterIn('', query)
+  const searches = useStore(refreshes)
   useEffect(() => document.querySelector<HTMLElement>('.records-search input')?.focus(), [])
   return (
     <Page title="Search" subtitle="Keys, values and headers of all topics, newest records first">
       <SearchControls label={label} />
       {isSearch ? (
-        <Results key={JSON.stringify(selection)} search={selection} inUrl={Object.fromEntries(query)} />
+        <Results key={JSON.stringify([selection, searches])} search={selection} inUrl={Object.fromEntries(query)} />
       ) : (
         <Card>
           <Empty icon="search" title="Type any part of a record">
@@ -106,6 +108,7 @@ function TopicMatches({ topic: { name, records, left }, inUrl }: { topic: TopicS
     <Card flush title={<Text value={name} />} actions={link}>
       <RecordList
         label={`Matches in ${visible(name)}`}
+        topic={name}
         records={records}
         onOpen={record => navigate(inTopic({ record: idOf(record) }))}
       />

@@ -17,6 +17,7 @@ import { TransactionBadge } from './record.tsx'
 
 export interface RecordListProps {
   readonly label: string
+  readonly topic: string
   readonly records: readonly PageRecord[]
   readonly onOpen: (record: PageRecord) => void
   /**
@@ -29,7 +30,7 @@ export interface RecordListProps {
   readonly fields?: readonly string[]
 }
 
-export function RecordList({ label, records, onOpen, detail, openId, fields = [] }: RecordListProps) {
+export function RecordList({ label, topic, records, onOpen, detail, openId, fields = [] }: RecordListProps) {
   const { query } = usePlace()
   const opener = (record: PageRecord) => (
     <button
@@ -48,7 +49,9 @@ export function RecordList({ label, records, onOpen, detail, openId, fields = []
     { id: 'partition', label: 'Partition', numeric: true, wideOnly: true, cell: record => record.partition },
     { id: 'offset', label: 'Offset', numeric: true, wideOnly: true, cell: record => record.offset },
     ...(fields.length === 0 || records.some(({ key }) => key !== null) ? [keyColumn] : []),
-    ...(fields.length === 0 ? [valueColumn, sizeColumn] : fields.map(fieldColumn)),
+    ...(fields.length === 0
+      ? [valueColumn, sizeColumn]
+      : fields.map((field, at) => fieldColumn(labelOf(topic, field), at))),
   ]
   return (
     <div class="records">
@@ -86,7 +89,7 @@ const sizeColumn: Column<PageRecord> = {
 }
 
 /** A record that has none of the fields shows its value in the first of their columns, so that no row is blank. */
-function fieldColumn(field: string, at: number): Column<PageRecord> {
+function fieldColumn(label: string, at: number): Column<PageRecord> {
   const cell = (record: PageRecord) => {
     const { columns = [], transaction } = record
     const hasNone = columns.every(text => text === null)
@@ -104,7 +107,7 @@ function fieldColumn(field: string, at: number): Column<PageRecord> {
       </div>
     )
   }
-  return { id: `field-${at}`, label: visible(labelOf(field)), cell }
+  return { id: `field-${at}`, label: visible(label), cell }
 }
 
 function Time({ ms }: { readonly ms: number }) {

@@ -17,8 +17,8 @@ export interface FileRecord {
   readonly key: JsonBytes
   readonly value: JsonBytes
   readonly headers: readonly (readonly [string, JsonBytes])[]
-  readonly partition?: number
-  readonly timestampMs?: number
+  readonly partition?: number | undefined
+  readonly timestampMs?: number | undefined
 }
 
 export interface RecordFile {

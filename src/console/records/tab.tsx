@@ -53,10 +53,10 @@ export function RecordsTab({ topic, mayProduce }: { readonly topic: string; read
   }
   const newestFirst = recordsOf(state)
   const records = filter.direction === 'older' ? newestFirst : newestFirst.toReversed()
-  const highlight = query.has('pattern') ? undefined : (query.get('q') ?? undefined)
+  const highlight = query.has('pattern') ? undefined : query.get('q')?.trim()
   const linked = placeIn(openId)
   const isApart = state.chunks.length > 0 && !records.some(record => idOf(record) === openId)
-  const toggleLive = () => setFilter({ live: !filter.isLive && 1, order: null, offset: null, time: null })
+  const toggleLive = () => setFilter({ live: !filter.isLive && 1, order: null, offset: null, time: null, range: null })
   const onOpen = (record: PageRecord) => setQuery({ record: openId !== idOf(record) && idOf(record) })
   const detail = (record: PageRecord) =>
     idOf(record) === openId && <RecordView topic={topic} place={record} highlight={highlight} />
@@ -91,7 +91,12 @@ export function RecordsTab({ topic, mayProduce }: { readonly topic: string; read
         <Card flush>
           <Status {...{ feed, state, filter }} shown={records.length} />
           {records.length > 0 && (
-            <RecordList label="Records" fields={filter.columns} {...{ records, onOpen, detail, openId }} />
+            <RecordList
+              label="Records"
+              topic={topic}
+              fields={filter.columns}
+              {...{ records, onOpen, detail, openId }}
+            />
           )}
           {records.length === 0 && <Nothing state={state} filter={filter} />}
           {records.length > 0 && <Foot {...{ feed, state, filter }} />}
@@ -222,6 +227,18 @@ function Foot({ feed, state, filter }: FeedProps) {
 function Nothing({ state, filter }: Omit<FeedProps, 'feed'>) {
   if (state.loading !== null || (state.chunks.length === 0 && !state.isCancelled)) return <Skeleton />
   const isPartial = state.isCancelled || state.unavailable.length > 0 || state.problem !== null
+  const { partitions, sinceMs, untilMs } = filter.selection
+  const isNarrowed = [partitions, sinceMs, untilMs, ...Object.values(filter.start)].some(Boolean)
+  if (filter.isSearch && isNarrowed && !isPartial) {
+    const widen = () => setFilter({ partition: null, offset: null, time: null, range: null })
+    return (
+      <Empty
+        icon="search"
+        title="No match in this part of the topic"
+        action={<Button onClick={widen}>Search the whole topic</Button>}
+      />
+    )
+  }
   if (filter.isSearch) {
     return (
       <Empty icon="search" title={isPartial ? 'No match so far' : 'No record matches'}>
@@ -231,7 +248,11 @@ function Nothing({ state, filter }: Omit<FeedProps, 'feed'>) {
   }
   if (isPartial) return <Empty icon="warning" title="No records could be read" />
   if (leftOf(state, 'older') + leftOf(state, 'newer') > 0) {
-    return <Empty title={`No ${filter.direction} records from here`}>Choose another start, or the other order.</Empty>
+    return (
+      <Empty title={`No ${filter.direction} records from here`}>
+        Choose the other order, or a time range if timestamps are out of order.
+      </Empty>
+    )
   }
   return (
     <Empty title={filter.isLive ? 'Waiting for the first record' : 'No records yet'}>

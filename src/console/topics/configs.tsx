@@ -6,7 +6,7 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { ConfigChange, ShownConfig, TopicConfigs } from '../../services/gateway/admin/types.ts'
 import { apiPath, post } from '../core/api.ts'
-import { bytes, duration, plural } from '../core/format.ts'
+import { plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
 import { useParam } from '../core/router.ts'
 import { Badge } from '../ui/badge.tsx'
@@ -18,6 +18,9 @@ import { Card } from '../ui/page.tsx'
 import { Empty, Loaded, Notice } from '../ui/state.tsx'
 import { classes, Text } from '../ui/text.tsx'
 import { toast } from '../ui/toast.tsx'
+import { UnsavedGuard } from '../ui/unsaved.tsx'
+import { useDeletions } from './config-deletions.tsx'
+import { inWords, plainValue, unitAdvice } from './config-units.ts'
 
 const sources: Readonly<Record<ShownConfig['source'], string>> = {
   topic: 'this topic',
@@ -47,7 +50,11 @@ function Configs({ topic, id, configs, editable, reload }: ConfigsProps) {
   const [edits, setEdits] = useState<readonly ConfigChange[]>([])
   const [isReviewing, setReviewing] = useState(false)
   const others = (name: string) => edits.filter(edit => edit.name !== name)
-  const changes = edits.filter(({ from, to }) => from !== to).sort((a, b) => a.name.localeCompare(b.name))
+  const changes = edits
+    .map(edit => ({ ...edit, to: edit.to && (plainValue(edit.name, edit.to) ?? edit.to) }))
+    .filter(({ from, to }) => from !== to)
+    .sort((a, b) => a.name.localeCompare(b.name))
+  const unreadable = changes.find(({ name, to }) => to !== null && plainValue(name, to) === null)
   const shown = configs
     .filter(({ name, source }) => name.includes(filter.trim().toLowerCase()) && (scope !== 'own' || source === 'topic'))
     .sort((a, b) => Number(b.source === 'topic') - Number(a.source === 'topic'))
@@ -80,33 +87,60 @@ function Configs({ topic, id, configs, editable, reload }: ConfigsProps) {
       </Card>
       {changes.length > 0 && (
         <div class="pending-changes">
-          <strong>{plural(changes.length, 'change')} not applied yet</strong>
+          <strong>
+            {unreadable ? `Correct ${unreadable.name}` : `${plural(changes.length, 'change')} not applied yet`}
+          </strong>
           <Button onClick={() => setEdits([])}>Discard</Button>
-          <Button kind="primary" changes onClick={() => setReviewing(true)}>
+          <Button kind="primary" changes disabled={unreadable !== undefined} onClick={() => setReviewing(true)}>
             Review
           </Button>
         </div>
       )}
+      {changes.length > 0 && <UnsavedGuard what={plural(changes.length, 'change')} />}
       {isReviewing && (
-        <FormDialog
-          title={`Change configs of ${topic}`}
-          action="Apply"
-          disabled={changes.length === 0}
+        <Review
+          topic={topic}
+          configs={configs}
+          changes={changes}
+          onSeen={(name, from) => setEdits(edits.map(edit => (edit.name === name ? { ...edit, from } : edit)))}
           onSubmit={apply}
           onClose={() => setReviewing(false)}
-        >
-          {changes.length === 0 && <p>The topic has these values already.</p>}
-          {changes.map(change => (
-            <Difference
-              key={change.name}
-              change={change}
-              config={configs.find(({ name }) => name === change.name) as ShownConfig}
-              onSeen={from => setEdits([...others(change.name), { ...change, from }])}
-            />
-          ))}
-        </FormDialog>
+        />
       )}
     </>
+  )
+}
+
+interface ReviewProps {
+  readonly topic: string
+  readonly configs: readonly ShownConfig[]
+  readonly changes: readonly ConfigChange[]
+  readonly onSeen: (name: string, from: string | null) => void
+  readonly onSubmit: () => unknown
+  readonly onClose: () => void
+}
+
+function Review({ topic, configs, changes, onSeen, ...form }: ReviewProps) {
+  const { deleted, isPending, notices } = useDeletions(topic, configs, changes)
+  return (
+    <FormDialog
+      title={`Change configs of ${topic}`}
+      action={deleted > 0 ? `Apply and delete up to ${plural(deleted, 'record')}` : 'Apply'}
+      danger={deleted > 0}
+      disabled={changes.length === 0 || isPending}
+      {...form}
+    >
+      {changes.length === 0 && <p>The topic has these values already.</p>}
+      {changes.map(change => (
+        <Difference
+          key={change.name}
+          change={change}
+          config={configs.find(({ name }) => name === change.name) as ShownConfig}
+          onSeen={from => onSeen(change.name, from)}
+        />
+      ))}
+      {notices}
+    </FormDialog>
   )
 }
 
@@ -161,7 +195,9 @@ function Editor(props: { config: ShownConfig; edit: ConfigChange; onChange: (to:
     if (edit.to === edit.from) box.current?.querySelector<HTMLElement>('.input')?.focus()
   }, [])
   const choices = type === 'boolean' ? ['true', 'false'] : type === 'list' ? null : oneOf
-  const field = { label: name, hideLabel: true, value, onChange, help: inWords(name, value) }
+  const plain = plainValue(name, value)
+  const note = plain === null ? { error: unitAdvice(name) } : { help: inWords(name, plain) }
+  const field = { label: name, hideLabel: true, value, onChange, ...note }
   return (
     <div class="config-editor" ref={box}>
       {choices === null ? (
@@ -217,13 +253,4 @@ function Value({ name, value }: { readonly name: string; readonly value: string 
       <Text value={value} mono max={200} /> {words && <span class="muted small nowrap">({words})</span>}
     </span>
   )
-}
-
-/** A readable form of a duration or size config, such as "7 d" for 604800000. Null for other configs. */
-function inWords(name: string, value: string): string | null {
-  const format = /\.ms$/.test(name) ? duration : /\.bytes$/.test(name) ? bytes : null
-  const number = /^-?\d+$/.test(value) ? Number(value) : null
-  if (format === null || number === null) return null
-  if (number === -1 || number > Number.MAX_SAFE_INTEGER) return 'no limit'
-  return number >= 1000 ? format(number) : null
 }

@@ -6,6 +6,7 @@ import { useTenantPrefix } from '../core/session.ts'
 import { FormDialog } from '../ui/dialog.tsx'
 import { Input, Select, TextArea } from '../ui/form.tsx'
 import { toast } from '../ui/toast.tsx'
+import { plainValue, unitAdvice } from './config-units.ts'
 
 const dayMs = 86_400_000
 
@@ -49,6 +50,7 @@ export function CreateTopicDialog({ hasStore, onClose }: { readonly hasStore: bo
     <FormDialog title="Create a topic" action="Create topic" onSubmit={create} onClose={onClose}>
       <Input
         label="Name"
+        about={/topic name|exists/i}
         value={name}
         onChange={setName}
         required
@@ -59,6 +61,7 @@ export function CreateTopicDialog({ hasStore, onClose }: { readonly hasStore: bo
       <div class="fields">
         <Input
           label="Partitions"
+          about="partitions"
           type="number"
           min={1}
           max={10_000}
@@ -68,6 +71,7 @@ export function CreateTopicDialog({ hasStore, onClose }: { readonly hasStore: bo
         />
         <Input
           label="Replication factor"
+          about={/replication factor/i}
           type="number"
           min={1}
           placeholder={isDiskless ? 'No replicas' : 'Default'}
@@ -87,6 +91,7 @@ export function CreateTopicDialog({ hasStore, onClose }: { readonly hasStore: bo
       />
       <TextArea
         label="Other configs"
+        about={/\bconfig(?:s|uration)?\b/i}
         rows={2}
         placeholder="max.message.bytes=2097152"
         help="One name=value on each line."
@@ -104,7 +109,10 @@ function configsIn(text: string): Record<string, string> {
     lines.map(line => {
       const at = line.indexOf('=')
       if (at < 0) throw new Error(`the line '${line.trim()}' of the configs is not name=value`)
-      return [line.slice(0, at).trim(), line.slice(at + 1).trim()]
+      const name = line.slice(0, at).trim()
+      const value = plainValue(name, line.slice(at + 1).trim())
+      if (value === null) throw new Error(`the config ${name} is not valid. ${unitAdvice(name)}`)
+      return [name, value]
     }),
   )
 }

@@ -4,9 +4,9 @@
  */
 import { useState } from 'preact/hooks'
 import type { TopicDetails, TrimPreview } from '../../services/gateway/admin/types.ts'
-import { apiPath, post } from '../core/api.ts'
+import { apiPath, get, post } from '../core/api.ts'
 import { bytes, plural } from '../core/format.ts'
-import { useApi } from '../core/load.ts'
+import { useApi, useSummary } from '../core/load.ts'
 import { href, navigate } from '../core/router.ts'
 import { ConfirmDialog, FormDialog } from '../ui/dialog.tsx'
 import { Figure } from '../ui/figure.tsx'
@@ -16,6 +16,9 @@ import { Loaded, Notice } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { useTarget } from '../ui/target.tsx'
 import { toast } from '../ui/toast.tsx'
+
+/** How often a dialog reloads the figures that it asks the user to confirm. */
+const everyMs = 2_000
 
 export interface TopicDialogProps {
   readonly topic: TopicDetails
@@ -32,6 +35,7 @@ export function AddPartitionsDialog({ topic: { name, id, partitions }, onClose }
     <FormDialog title={`Add partitions to ${name}`} action="Add partitions" onSubmit={grow} onClose={onClose}>
       <Input
         label="New number of partitions"
+        about={/partitions/}
         type="number"
         min={partitions + 1}
         required
@@ -47,12 +51,23 @@ export function AddPartitionsDialog({ topic: { name, id, partitions }, onClose }
   )
 }
 
-export function DeleteTopicDialog({ topic, onClose }: TopicDialogProps) {
-  const { name, id, records, groupCount } = topic
+export function DeleteTopicDialog({ topic: opened, onClose }: TopicDialogProps) {
+  const { name, id } = opened
+  const { data: polled, reload } = useSummary<TopicDetails>(['topics', name], {}, { everyMs })
+  const topic = polled?.id === id ? polled : opened
+  const { records, groupCount } = topic
+  const [grownTo, setGrownTo] = useState<number | null>(null)
   const remove = async () => {
+    // It asks again only once, or a topic with a busy producer could never be deleted.
+    const now = grownTo === null ? await get<TopicDetails>(apiPath(['summaries', 'topics', name])) : topic
+    if (now.id === id && records !== null && (now.records ?? 0) > records) {
+      setGrownTo(now.records)
+      reload()
+      return false
+    }
     await post(apiPath(['topics', name]), { id }, { method: 'DELETE' })
     toast(`Deleted the topic ${name}`)
-    navigate(href(['topics']))
+    return navigate(href(['topics']))
   }
   return (
     <ConfirmDialog title={`Delete ${name}?`} action="Delete topic" typed={name} onSubmit={remove} onClose={onClose}>
@@ -61,6 +76,14 @@ export function DeleteTopicDialog({ topic, onClose }: TopicDialogProps) {
         {records === null ? 'all its records' : `up to ${plural(records, 'record')} (${bytes(topic.bytes)})`}
         {groupCount > 0 && `, and the positions of ${plural(groupCount, 'group')} in the topic`}. It cannot be undone.
       </p>
+      {grownTo !== null && (
+        <Notice
+          tone="bad"
+          title={`A producer still writes to the topic, which now has ${plural(Math.max(grownTo, records ?? 0), 'record')}.`}
+        >
+          Nothing was deleted. Confirm again to delete it anyway.
+        </Notice>
+      )}
     </ConfirmDialog>
   )
 }
@@ -75,7 +98,7 @@ type Cut = TrimPreview['partitions'][number]
 
 export function TrimDialog({ topic: { name, id }, onClose }: TopicDialogProps) {
   const { query, choice, fields } = useTarget('What to delete', trimTargets, true)
-  const preview = useApi<TrimPreview>(query && apiPath(['topics', name, 'trim'], query))
+  const preview = useApi<TrimPreview>(query && apiPath(['topics', name, 'trim'], query), { everyMs })
   const cuts = preview.data?.partitions.filter(({ start, before }) => before > start) ?? []
   const records = plural(
     cuts.reduce((sum, { start, before }) => sum + before - start, 0),

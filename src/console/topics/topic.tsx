@@ -127,7 +127,7 @@ function Changes({ topic }: { readonly topic: TopicDetails }) {
           Delete
         </Button>
       )}
-      {open && <open.Dialog topic={open.topic} onClose={() => setOpen(null)} />}
+      {open && <open.Dialog topic={topic.id === open.topic.id ? topic : open.topic} onClose={() => setOpen(null)} />}
     </>
   )
 }

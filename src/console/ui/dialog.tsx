@@ -1,10 +1,11 @@
 /** Modal dialogs. A dialog is open for as long as it is rendered, and the browser keeps the focus inside it. */
 import type { ComponentChildren } from 'preact'
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import type { ApiProblem } from '../core/api.ts'
 import { useAction } from '../core/load.ts'
 import { visible } from '../core/visible-text.ts'
 import { Button } from './button.tsx'
-import { Input } from './form.tsx'
+import { FormProblem, Input } from './form.tsx'
 import { ProblemNotice } from './state.tsx'
 import { classes, Text } from './text.tsx'
 
@@ -35,13 +36,25 @@ export interface FormDialogProps extends DialogProps {
   /** The text of the button that closes the dialog, where "Cancel" would be ambiguous. */
   readonly dismissal?: string
   readonly danger?: boolean
+  /** Enter in a field does not submit, because an incomplete form would be valid. */
+  readonly holdsEnter?: boolean
   readonly disabled?: boolean
 }
 
 /** A dialog that submits a change. The screen's data is reloaded afterwards. */
 export function FormDialog(given: FormDialogProps) {
-  const { action, dismissal = 'Cancel', onSubmit, danger, disabled = false, children, ...props } = given
+  const {
+    action,
+    dismissal = 'Cancel',
+    onSubmit,
+    danger,
+    holdsEnter = danger,
+    disabled = false,
+    children,
+    ...props
+  } = given
   const { run, isBusy, problem } = useAction()
+  const [shownAtField, onShown] = useState<ApiProblem | null>(null)
   const submit = (event: Event) => {
     event.preventDefault()
     if (isBusy || disabled) return
@@ -53,14 +66,16 @@ export function FormDialog(given: FormDialogProps) {
   // new value.
   const holdEnter = (event: KeyboardEvent) => {
     const isInField = event.target instanceof HTMLInputElement && event.target.closest('.confirmation') === null
-    if (danger && event.key === 'Enter' && isInField) event.preventDefault()
+    if (holdsEnter && event.key === 'Enter' && isInField) event.preventDefault()
   }
   return (
     <Modal {...props}>
       <form onSubmit={submit} onKeyDown={holdEnter}>
-        <div class="dialog-body">{children}</div>
+        <div class="dialog-body">
+          <FormProblem.Provider value={{ problem, onShown }}>{children}</FormProblem.Provider>
+        </div>
         <div class="dialog-foot">
-          <ProblemNotice problem={problem} />
+          <ProblemNotice problem={problem === shownAtField ? null : problem} />
           <Button onClick={props.onClose}>{dismissal}</Button>
           <Button submit changes kind={danger ? 'danger' : 'primary'} busy={isBusy} disabled={disabled}>
             {action}

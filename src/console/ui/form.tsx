@@ -1,6 +1,8 @@
 /** Form controls. Each takes a label and a value, and reports a new value through `onChange`. */
-import type { ComponentChildren } from 'preact'
-import { useId } from 'preact/hooks'
+import { type ComponentChildren, createContext } from 'preact'
+import { useContext, useId, useLayoutEffect, useMemo } from 'preact/hooks'
+import type { ApiProblem } from '../core/api.ts'
+import { sentence } from '../core/format.ts'
 import { visible } from '../core/visible-text.ts'
 import { Icon } from './icon.tsx'
 import { classes } from './text.tsx'
@@ -11,6 +13,11 @@ interface FieldProps<Value> {
   readonly onChange: (value: Value) => void
   readonly help?: ComponentChildren
   readonly error?: string | null | undefined
+  /**
+   * The API's errors that appear beside this field in a `FormDialog`: those that begin with this field of the request,
+   * or whose message matches this pattern.
+   */
+  readonly about?: string | RegExp
   /** Shows the label only to screen readers, for example in a toolbar. */
   readonly hideLabel?: boolean
   readonly disabled?: boolean
@@ -24,8 +31,10 @@ interface Wiring {
 }
 
 function Field<Value>({ of, children }: { of: FieldProps<Value>; children: (wiring: Wiring) => ComponentChildren }) {
-  const { label, help, error, hideLabel, disabled } = of
+  const { label, help, hideLabel, disabled } = of
   const id = useId()
+  const refusal = useRefusal(of, id)
+  const error = of.error || refusal
   const note = error || help
   return (
     <div class="field">
@@ -39,12 +48,34 @@ function Field<Value>({ of, children }: { of: FieldProps<Value>; children: (wiri
         'aria-invalid': error ? true : undefined,
       })}
       {note && (
-        <div id={`${id}-note`} class={classes('field-note', !!error && 'toned tone-bad')}>
+        <div
+          id={`${id}-note`}
+          role={refusal ? 'alert' : undefined}
+          class={classes('field-note', !!error && 'toned tone-bad')}
+        >
           {note}
         </div>
       )}
     </div>
   )
+}
+
+/** The error of the form's last submit. A field that shows it calls `onShown`. */
+export const FormProblem = createContext({ problem: null as ApiProblem | null, onShown: (_: ApiProblem) => {} })
+
+/** The form's error if it is about this field, until the user changes the value. The label replaces the API's name. */
+function useRefusal<Value>({ about, label, value }: FieldProps<Value>, id: string): string | null {
+  const { problem, onShown } = useContext(FormProblem)
+  const pattern = typeof about === 'string' ? new RegExp(`^(?:\\w+\\[\\d+\\]\\.)?${about}(?= )`) : about
+  const isOwn = problem !== null && problem.status !== 403 && pattern?.test(problem.message) === true
+  const refused = useMemo(() => value, [problem])
+  useLayoutEffect(() => {
+    if (!isOwn) return
+    onShown(problem)
+    document.getElementById(id)?.focus()
+  }, [problem])
+  if (!isOwn || value !== refused) return null
+  return visible(sentence(typeof about === 'string' ? problem.message.replace(pattern, label) : problem.message))
 }
 
 export interface InputProps extends FieldProps<string> {
