@@ -1,9 +1,6 @@
 /** Looks up where partitions of either cluster of a link begin or end, by the cluster's metadata. */
-import { apis } from '../wire/api-keys.ts'
-import type { Draft } from '../wire/messages/schema.ts'
-import { askLeaders } from '../wire/routing.ts'
 import type { PartitionCopy } from './partition-copy.ts'
-import { type ClusterMetadata, errorText, messageOf, type RemoteCluster } from './remote-cluster.ts'
+import { type ClusterMetadata, messageOf, type RemoteCluster } from './remote-cluster.ts'
 
 export interface Place {
   readonly topic: string
@@ -31,16 +28,10 @@ export async function offsetsOf(
 ): Promise<Map<string, number | string>> {
   const led = places.map(place => {
     const { leaderId, leaderEpoch } = leaderOf(known, place)
-    return { topic: place.topic, partition: place.partition, leader: leaderId, leaderEpoch }
+    return { topic: place.topic, partition: place.partition, leader: leaderId, epoch: leaderEpoch }
   })
-  const asked = led.filter(({ leader }) => leader >= 0)
-  const parts = await askLeaders(asked, { ...listOffsets(cluster, timestamp, isolationLevel), onFailure: messageOf })
-  return new Map(
-    led.map(one => {
-      const part = parts.get(one) ?? 'it has no leader'
-      return [nameOf(one), typeof part === 'string' ? part : hasOffset(part) ? part.offset : errorText(part)]
-    }),
-  )
+  const results = await cluster.router.offsets(led, timestamp, { isolationLevel })
+  return new Map(results.map((one, at) => [nameOf(places[at]!), typeof one === 'number' ? one : messageOf(one.error)]))
 }
 
 /** The same for the source of a copier. It leaves out the partitions with an error, and rejects if a request fails. */
@@ -49,31 +40,13 @@ export async function sourceOffsets(
   copies: readonly PartitionCopy[],
   timestamp: number,
 ): Promise<Map<PartitionCopy, number>> {
-  const led = copies.map(copy => {
-    return {
-      copy,
-      topic: copy.topic.name,
-      partition: copy.index,
-      leader: copy.sourceLeader,
-      leaderEpoch: copy.sourceEpoch,
-    }
+  const led = copies.map(({ topic, index, sourceLeader, sourceEpoch }) => {
+    return { topic: topic.name, partition: index, leader: sourceLeader, epoch: sourceEpoch }
   })
-  const parts = await askLeaders(led, listOffsets(source, timestamp, 0))
-  return new Map(
-    led.flatMap(one => {
-      const part = parts.get(one)
-      return part !== undefined && hasOffset(part) ? [[one.copy, part.offset]] : []
-    }),
-  )
+  const offsets = new Map<PartitionCopy, number>()
+  for (const [at, result] of (await source.router.offsets(led, timestamp)).entries()) {
+    if (typeof result === 'number') offsets.set(copies[at]!, result)
+    else if (!result.isRefused) throw result.error
+  }
+  return offsets
 }
-
-type Topics = Draft<typeof apis.listOffsets.request>['topics']
-
-const listOffsets = (cluster: RemoteCluster, timestamp: number, isolationLevel: number) => ({
-  fieldsOf: ({ leaderEpoch }: { readonly leaderEpoch: number }) => ({ currentLeaderEpoch: leaderEpoch, timestamp }),
-  send: (topics: Topics, { leader }: { readonly leader: number }) =>
-    cluster.ask(leader, apis.listOffsets, { replicaId: -1, isolationLevel, topics }, 7),
-})
-
-const hasOffset = (part: { readonly errorCode: number; readonly offset: number }) =>
-  part.errorCode === 0 && part.offset >= 0

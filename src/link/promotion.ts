@@ -8,6 +8,7 @@ import { type LinkStatus, promoteTopicApi } from '../services/links/messages.ts'
 import { countQueuesApi, groupsPerRequestMax } from '../services/queues/messages.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../wire/messages/list-offsets.ts'
+import { withRetries } from '../wire/routing.ts'
 import type { Copier } from './copier.ts'
 import type { GroupRound } from './group-copier.ts'
 import { slices } from './linked-topics.ts'
@@ -181,13 +182,11 @@ export async function promote(
 }
 
 /** Repeats `attempt` while it fails with a `LinkError`. After the timeout, that error ends the promotion. */
-export async function retrying<T>({ clock, timeoutMs }: Waiting, attempt: () => Promise<T>): Promise<T> {
-  for (const untilMs = clock.monotonicMs() + timeoutMs; ; await sleep(clock, retryMs)) {
-    try {
-      return await attempt()
-    } catch (error) {
-      const why = messageOf(error)
-      if (error instanceof OtherClusterError || clock.monotonicMs() >= untilMs) throw new PromotionError(why)
-    }
-  }
+export function retrying<T>({ clock, timeoutMs }: Waiting, attempt: () => Promise<T>): Promise<T> {
+  const untilMs = clock.monotonicMs() + timeoutMs
+  const mayRetry = (error: unknown) =>
+    error instanceof LinkError && !(error instanceof OtherClusterError) && clock.monotonicMs() < untilMs
+  return withRetries(clock, { gapMs: retryMs, mayRetry }, attempt).catch(error => {
+    throw new PromotionError(messageOf(error))
+  })
 }

@@ -7,7 +7,7 @@ import { type Clock, sleep } from '../io/clock.ts'
 import { type Api, apis } from '../wire/api-keys.ts'
 import { kafkaErrorName } from '../wire/kafka-errors.ts'
 import type { Body, Draft } from '../wire/messages/schema.ts'
-import { askAny } from '../wire/routing.ts'
+import { type ClusterMetadata, Router } from '../wire/routing.ts'
 
 export interface BrokerAddress {
   readonly host: string
@@ -43,7 +43,8 @@ export function errorText({ errorCode, errorMessage }: { errorCode: number; erro
 }
 
 type Request<A extends Api> = Draft<A['request']> | ((version: number) => Draft<A['request']>)
-export type ClusterMetadata = Body<typeof apis.metadata.response>
+
+export type { ClusterMetadata }
 
 interface Session {
   readonly connection: Connection
@@ -51,6 +52,10 @@ interface Session {
 }
 
 const firstOwnApiKey = 20_000
+const routedVersionsMax = new Map<Api, number>([
+  [apis.metadata, 12],
+  [apis.listOffsets, 7],
+])
 const idleMax = 8
 const throttleMsMax = 30_000
 
@@ -60,64 +65,50 @@ export class RemoteCluster {
   clusterId: string | null = null
   /** Whether a partition of the offsets topic had no leader when all topics were last described. */
   lacksCoordinator = false
+  readonly router: Router
   readonly #options: RemoteClusterOptions
   readonly #idle = new Map<string, Session[]>()
-  #brokers = new Map<number, BrokerAddress>()
-  /** Selects the broker that gets the requests for any broker. */
-  #choice = 0
   #isClosed = false
 
   constructor(options: RemoteClusterOptions) {
     this.#options = options
     this.name = options.name
+    this.router = new Router(options.bootstrap, {
+      name: options.name,
+      clock: options.clock,
+      send: (broker, api, body) => this.#askAt(broker, api, body, routedVersionsMax.get(api) ?? api.versions[1]),
+      refusal: (_, part) => new LinkError(part === undefined ? 'it is missing in the response' : errorText(part)),
+      noRoute: fact => new LinkError(fact),
+      allFailed: errors => errors.find(error => error instanceof OtherClusterError) ?? errors[0],
+    })
   }
 
   /** The brokers of the latest `metadata`. */
   get nodeIds(): readonly number[] {
-    return [...this.#brokers.keys()]
+    return [...this.router.brokers.keys()]
   }
 
   /** Describes the named topics, or all. */
   async metadata(names: readonly string[] | null): Promise<ClusterMetadata> {
-    const topics = names?.map(name => ({ name })) ?? null
-    const metadata = await this.ask(null, apis.metadata, { topics, allowAutoTopicCreation: false }, 12)
-    // Such a broker knows no topic either, which would look as if all were deleted.
-    if (metadata.brokers.length === 0) {
-      this.rotate()
-      throw new LinkError(`${this.name} lists no brokers, as happens while it starts`)
-    }
-    this.#brokers = new Map(metadata.brokers.map(({ nodeId, host, port }) => [nodeId, { host, port }]))
+    const metadata = await this.router.metadata(names)
     const offsets = metadata.topics.find(({ name }) => name === '__consumer_offsets')?.partitions ?? []
-    if (names === null) this.lacksCoordinator = offsets.some(({ leaderId }) => !this.#brokers.has(leaderId))
+    if (names === null) this.lacksCoordinator = offsets.some(({ leaderId }) => !this.router.brokers.has(leaderId))
     return metadata
   }
 
   /** Prefers another broker from now on, because this one may be cut off from its cluster. */
   rotate(): void {
-    this.#choice++
+    this.router.moveOn()
   }
 
   /** Sends a request to a broker, or to the first that responds if `nodeId` is null. Rejects with a `LinkError`. */
-  async ask<A extends Api>(
+  ask<A extends Api>(
     nodeId: number | null,
     api: A,
     request: Request<A>,
     versionMax = api.versions[1],
   ): Promise<Body<A['response']>> {
-    const known = nodeId === null ? undefined : this.#brokers.get(nodeId)
-    if (nodeId !== null && known === undefined) throw new LinkError(`broker ${nodeId} of ${this.name} is down`)
-    if (known !== undefined) return this.#askAt(known, api, request, versionMax)
-    const all = [
-      ...new Map([...this.#options.bootstrap, ...this.#brokers.values()].map(one => [keyOf(one), one])).values(),
-    ]
-    const first = this.#choice
-    const askNext = (address: BrokerAddress, index: number) =>
-      this.#askAt(address, api, request, versionMax).catch(error => {
-        this.#choice = first + index + 1
-        throw error
-      })
-    const inTurn = all.map((_, index) => all[(first + index) % all.length] as BrokerAddress)
-    return askAny(inTurn, askNext, errors => errors.find(error => error instanceof OtherClusterError) ?? errors[0])
+    return this.router.ask(nodeId ?? 'any', broker => this.#askAt(broker, api, request, versionMax))
   }
 
   close(): void {

@@ -14,17 +14,17 @@ import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { coordinatorMoved, leaderMoved, kafkaErrorName as nameOfCode } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
-import { askAny, askLeaders } from '../../wire/routing.ts'
+import { type Failed, type LedPartition, type Retries, type Route, Router, withRetries } from '../../wire/routing.ts'
 import { CliError, everyError, isConnectionFailure, kafkaErrorName } from '../terminal/failure.ts'
 import { parseBrokers } from './brokers.ts'
 import { kafkaSecurity, tokenOf } from './client-config.ts'
-import { clusterAt } from './kafka-client.ts'
+import { clock, clusterAt } from './kafka-client.ts'
 import { unreachable } from './unreachable.ts'
 
 /** For the requests that tell the broker how long it may take. */
 export const requestMsMax = 30_000
 /** Enough retries to outlast a broker restart. */
-const retries = 12
+const retriesMax = 12
 const retryMs = 400
 const createdMsMax = 10_000
 
@@ -39,6 +39,18 @@ const passing = new Set<string | null>([
   'KAFKA_STORAGE_ERROR',
   'THROTTLING_QUOTA_EXCEEDED',
 ])
+
+const throughMoves: Retries = {
+  gapMs: retryMs,
+  mayRetry: (error, count) => count < retriesMax && moved.has(kafkaErrorName(error)),
+}
+const throughRestarts: Retries = {
+  gapMs: retryMs,
+  mayRetry(error, count) {
+    const name = kafkaErrorName(error)
+    return count < retriesMax && (name === null ? everyError(error).some(isConnectionFailure) : passing.has(name))
+  },
+}
 
 /** Later versions address topics or groups in another way. */
 const versionsMax = new Map<Api, number>([
@@ -74,21 +86,6 @@ export function refuseInternal(topic: TopicFacts): TopicFacts {
   throw new CliError(exitCodes.denied, `${topic.name} is an internal topic; only brokers write and delete its records`)
 }
 
-export interface OffsetQuery {
-  readonly topic: string
-  readonly partition: number
-  readonly leader: number
-  /** A timestamp, or one of the values of `offsetAt`. */
-  readonly at: number
-}
-
-export interface OffsetResult {
-  readonly topic: string
-  readonly partition: number
-  /** -1 if no record has that timestamp or a later one. */
-  readonly offset: number
-}
-
 export const offsetAt = { beginning: -2, end: -1 } as const
 
 /** Runs `work` with a connection to the cluster, and always closes the connection afterwards. */
@@ -100,21 +97,29 @@ export async function withCluster<T>(brokers: string, work: (cluster: ClusterCon
 export class ClusterConnection implements AsyncDisposable {
   readonly addresses: readonly Address[]
   readonly #pool: ConnectionPool
-  /** Requests for any broker go to the first of these that responds. */
-  #preferred: readonly Address[]
-  #nodes: readonly Node[] = []
+  readonly #router: Router
 
   private constructor(addresses: readonly Address[]) {
     this.addresses = addresses
     this.#pool = clusterAt(addresses, { requestTimeoutMs: requestMsMax }).pool
-    this.#preferred = addresses
+    this.#router = new Router(addresses, {
+      name: this.name,
+      clock,
+      send: async (broker, api, body) => this.#request(await this.#connectionTo(broker), api, body),
+      refusal: (action, part) =>
+        errorIn(part) ?? new CliError(exitCodes.runtime, `cannot ${action}: the response leaves it out`),
+      noRoute: (fact, missing) =>
+        new CliError(missing === 'leader' ? exitCodes.runtime : exitCodes.unreachable, `${fact}; try again later`),
+      allFailed: errors => new AggregateError(errors),
+      acceptsNoBrokers: true,
+    })
   }
 
   /** Rejects with exit code 3 if no broker responds. */
   static async connect(addresses: readonly Address[]): Promise<ClusterConnection> {
     await tokenOf(kafkaSecurity().sasl)
     const cluster = new ClusterConnection(addresses)
-    await cluster.#anyConnection().catch(error => Promise.reject(unreachable(addresses, error)))
+    await cluster.#connectionFor('any').catch(error => Promise.reject(unreachable(addresses, error)))
     return cluster
   }
 
@@ -125,7 +130,7 @@ export class ClusterConnection implements AsyncDisposable {
 
   /** Describes the named topics, or all topics if `names` is null. A topic that does not exist is left out. */
   async topics(names: readonly string[] | null): Promise<TopicFacts[]> {
-    return (await this.#metadata(names)).topics
+    return (await this.#router.metadata(names)).topics
       .filter(topic => topic.errorCode === 0 && topic.name !== null)
       .map(({ name, topicId, isInternal, partitions }) => ({
         name: name as string,
@@ -138,7 +143,7 @@ export class ClusterConnection implements AsyncDisposable {
 
   /** The nodes that are up. */
   async nodes(): Promise<readonly Node[]> {
-    return (await this.#metadata([])).brokers
+    return (await this.#router.metadata([])).brokers
   }
 
   async nodeIds(): Promise<number[]> {
@@ -177,33 +182,13 @@ export class ClusterConnection implements AsyncDisposable {
   }
 
   /**
-   * Looks up offsets by timestamp, or the start and end offsets, at all leaders in parallel. With `isCommitted` the end
-   * is the last stable offset, which is before the first open transaction. Follows leaders that have moved.
+   * Looks up each partition's offset of a timestamp, or of a value of `offsetAt`. It is -1 if no record is that late.
+   * With `isCommitted` the end is the last stable offset, which is before the first open transaction.
    */
-  async offsets(questions: readonly OffsetQuery[], isCommitted = false): Promise<OffsetResult[]> {
-    for (let left = retries, asked = questions; ; left--) {
-      try {
-        return await this.#offsetsOnce(asked, isCommitted)
-      } catch (error) {
-        if (left === 0 || !moved.has(kafkaErrorName(error))) throw error
-      }
-      await sleep(retryMs)
-      const topics = await this.topics([...new Set(asked.map(({ topic }) => topic))])
-      const byName = new Map(topics.map(({ name, partitions }) => [name, partitions]))
-      asked = asked.map(one => {
-        const leader = byName.get(one.topic)?.find(({ partition }) => partition === one.partition)?.leader ?? -1
-        return leader < 0 ? one : { ...one, leader }
-      })
-    }
-  }
-
-  async #offsetsOnce(questions: readonly OffsetQuery[], isCommitted: boolean): Promise<OffsetResult[]> {
-    const common = { replicaId: -1, isolationLevel: Number(isCommitted), timeoutMs: requestMsMax }
-    const parts = await askLeaders(questions, {
-      fieldsOf: ({ at }) => ({ timestamp: at }),
-      send: async (topics, first) => this.call(apis.listOffsets, { ...common, topics }, await this.leaderOf(first)),
-    })
-    return Array.from(parts, ([{ topic, partition }, { offset }]) => ({ topic, partition, offset }))
+  async offsets(partitions: readonly LedPartition[], at: number, isCommitted = false) {
+    const options = { isolationLevel: Number(isCommitted), retries: throughMoves }
+    const offsets = allOf(await this.#router.offsets(partitions, at, options))
+    return partitions.map(({ topic, partition }, index) => ({ topic, partition, offset: offsets[index] as number }))
   }
 
   /** The start and end offsets of each partition, by partition number. */
@@ -211,10 +196,7 @@ export class ClusterConnection implements AsyncDisposable {
     topic: TopicFacts,
     isCommitted = false,
   ): Promise<ReadonlyMap<number, { readonly start: number; readonly end: number }>> {
-    const ask = (at: number) => {
-      const questions = topic.partitions.map(({ partition, leader }) => ({ topic: topic.name, partition, leader, at }))
-      return this.offsets(questions, isCommitted)
-    }
+    const ask = (at: number) => this.offsets(partitionsOf(topic), at, isCommitted)
     const [starts, ends] = await Promise.all([ask(offsetAt.beginning), ask(offsetAt.end)])
     const end = new Map(ends.map(answer => [answer.partition, answer.offset]))
     return new Map(
@@ -222,46 +204,47 @@ export class ClusterConnection implements AsyncDisposable {
     )
   }
 
-  /** The node that `topics` has named as a partition's leader. */
-  async leaderOf({ topic, partition, leader }: Omit<OffsetQuery, 'at'>): Promise<Node> {
-    if (leader < 0)
-      throw new CliError(exitCodes.runtime, `partition ${partition} of ${topic} has no leader now; try again later`)
-    const isLeader = ({ nodeId }: Node) => nodeId === leader
-    const node = this.#nodes.find(isLeader) ?? (await this.nodes()).find(isLeader)
-    if (node !== undefined) return node
-    throw new CliError(exitCodes.unreachable, `broker ${leader} of ${this.name} cannot be reached; try again`)
+  /** Deletes the records of each partition before its `offset`. */
+  async deleteRecords(partitions: readonly (LedPartition & { readonly offset: number })[]): Promise<void> {
+    const results = await this.#router.askLeaders(partitions, {
+      action: 'trim',
+      fieldsOf: ({ offset }) => ({ offset }),
+      send: async (leader, topics) =>
+        this.#request(await this.#connectionTo(leader), apis.deleteRecords, { topics, timeoutMs: requestMsMax }),
+      retries: throughRestarts,
+    })
+    allOf(results)
   }
 
-  /** Makes one attempt at `node`, or at any broker. Rejects with the last error among the parts of the response. */
-  async call<A extends Api>(api: A, body: RequestBody<A>, node?: Node): Promise<Body<A['response']>> {
-    const response = await this.send(api, body, node)
+  /** Makes one attempt. */
+  coordinatorOf(group: string): Promise<Node> {
+    return this.#router.locate({ kind: 'group', id: group })
+  }
+
+  /** Makes one attempt. Rejects with the last error among the parts of the response. */
+  async call<A extends Api>(api: A, body: RequestBody<A>, to?: Route | Node): Promise<Body<A['response']>> {
+    const response = await this.send(api, body, to)
     const error = errorIn(response)
+    if (error?.brokerError === 'NOT_CONTROLLER') await this.#preferController()
     if (error !== undefined) throw error
     return response
   }
 
   /** Like `call`, but repeats the request through a broker restart or an election. */
-  callWithRetries<A extends Api>(api: A, body: RequestBody<A>): Promise<Body<A['response']>> {
-    return this.withRetries(() => this.call(api, body))
+  callWithRetries<A extends Api>(api: A, body: RequestBody<A>, route?: Route): Promise<Body<A['response']>> {
+    return this.withRetries(() => this.call(api, body, route))
   }
 
-  async withRetries<T>(attempt: (isRetry: boolean) => Promise<T>): Promise<T> {
-    for (let left = retries; ; left--) {
-      try {
-        return await attempt(left < retries)
-      } catch (error) {
-        const name = kafkaErrorName(error)
-        if (left === 0 || !(name === null ? everyError(error).some(isConnectionFailure) : passing.has(name)))
-          throw error
-        if (name === 'NOT_CONTROLLER') await this.#preferController()
-      }
-      await sleep(retryMs)
-    }
+  withRetries<T>(attempt: (isRetry: boolean) => Promise<T>): Promise<T> {
+    return withRetries(clock, throughRestarts, attempt)
   }
 
   /** Like `call`, but leaves the errors in the response to the caller. */
-  async send<A extends Api>(api: A, body: RequestBody<A>, node?: Node): Promise<Body<A['response']>> {
-    const connection = await (node === undefined ? this.#anyConnection() : this.#connectionTo(node))
+  async send<A extends Api>(api: A, body: RequestBody<A>, to: Route | Node = 'any'): Promise<Body<A['response']>> {
+    return this.#request(await this.#connectionFor(to), api, body)
+  }
+
+  #request<A extends Api>(connection: Connection, api: A, body: RequestBody<A>): Promise<Body<A['response']>> {
     const [min, max] = api.versions
     return connection.request({ api, min, max: versionsMax.get(api) ?? max }, body).catch(error => {
       if (kafkaErrorName(error) !== 'UNSUPPORTED_VERSION') throw error
@@ -270,36 +253,22 @@ export class ClusterConnection implements AsyncDisposable {
     })
   }
 
-  async #metadata(names: readonly string[] | null) {
-    const topics = names?.map(name => ({ name })) ?? null
-    const metadata = await this.send(apis.metadata, { topics, allowAutoTopicCreation: false })
-    this.#nodes = metadata.brokers
-    return metadata
-  }
-
   /** In a cluster with ZooKeeper, only the controller changes topics. */
   async #preferController(): Promise<void> {
-    const { brokers, controllerId } = await this.#metadata([])
-    const controller = brokers.find(({ nodeId }) => nodeId === controllerId)
-    if (controller !== undefined) this.#prefer(controller)
+    const router = this.#router
+    const { controllerId } = await router.metadata([])
+    router.current = router.brokers.get(controllerId) ?? router.current
   }
 
-  #prefer(broker: Address): void {
-    this.#preferred = [broker, ...this.#preferred.filter(other => addressText(other) !== addressText(broker))]
-  }
-
-  #anyConnection(): Promise<Connection> {
-    const connect = async (broker: Address) => {
-      const connection = await this.#connectionTo(broker)
-      this.#prefer(broker)
-      return connection
-    }
-    return askAny(this.#preferred, connect, errors => new AggregateError(errors))
+  /** Only a failure to connect leads on to the next broker, because a request without a response may have its effect. */
+  #connectionFor(to: Route | Node): Promise<Connection> {
+    if (typeof to === 'object' && 'host' in to) return this.#connectionTo(to)
+    return this.#router.ask(to, broker => this.#connectionTo(broker))
   }
 
   async #connectionTo({ host, port }: Address): Promise<Connection> {
     const open = async () => {
-      const connection = this.#pool.to({ key: addressText({ host, port }), host, port })
+      const connection = this.#pool.to({ nodeId: -1, key: addressText({ host, port }), host, port })
       await connection.whenReady()
       return connection
     }
@@ -311,6 +280,15 @@ export class ClusterConnection implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#pool.close()
   }
+}
+
+export const partitionsOf = ({ name, partitions }: TopicFacts): LedPartition[] =>
+  partitions.map(({ partition, leader }) => ({ topic: name, partition, leader }))
+
+/** Throws the first failure. */
+function allOf<T extends number | object>(results: readonly (T | Failed)[]): T[] {
+  for (const result of results) if (typeof result === 'object' && 'error' in result) throw result.error
+  return results as T[]
 }
 
 /** The last error among a response and its parts, at any depth. */

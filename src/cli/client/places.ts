@@ -3,7 +3,7 @@
 import { type OffsetRange, targetOffset } from '../../services/gateway/admin/target-offset.ts'
 import type { Target } from '../../services/gateway/admin/types.ts'
 import type { OffsetSpec } from '../terminal/values.ts'
-import type { ClusterConnection, TopicFacts } from './connection.ts'
+import { type ClusterConnection, partitionsOf, type TopicFacts } from './connection.ts'
 
 type Ranges = ReadonlyMap<number, OffsetRange>
 
@@ -48,7 +48,6 @@ export async function targetOffsets(
 }
 
 async function offsetsByTime(cluster: ClusterConnection, topic: TopicFacts, at: number): Promise<Map<number, number>> {
-  const questions = topic.partitions.map(({ partition, leader }) => ({ topic: topic.name, partition, leader, at }))
-  const responses = await cluster.offsets(questions)
+  const responses = await cluster.offsets(partitionsOf(topic), at)
   return new Map(responses.map(({ partition, offset }) => [partition, offset]))
 }

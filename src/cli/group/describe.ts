@@ -29,10 +29,8 @@ export interface Committed {
   readonly lag?: number | null
 }
 
-const findCoordinator = (cluster: ClusterConnection, key: string) => cluster.call(apis.findCoordinator, { key })
-
 export function coordinatorOf(cluster: ClusterConnection, id: string): Promise<Node> {
-  return attempt(`find group ${id}`, () => cluster.withRetries(() => findCoordinator(cluster, id)))
+  return attempt(`find group ${id}`, () => cluster.withRetries(() => cluster.coordinatorOf(id)))
 }
 
 /** Sends a request to the group's coordinator, and follows the coordinator if it moves. */
@@ -42,7 +40,7 @@ export function askCoordinator<A extends Api>(
   api: A,
   body: Draft<A['request']>,
 ) {
-  return cluster.withRetries(async () => cluster.call(api, body, await findCoordinator(cluster, id)))
+  return cluster.callWithRetries(api, body, { kind: 'group', id })
 }
 
 /** Returns null if the group does not exist. */
@@ -50,7 +48,7 @@ export async function findGroup(cluster: ClusterConnection, id: string): Promise
   let coordinator = await coordinatorOf(cluster, id)
   try {
     const { groups } = await cluster.withRetries(async isRetry => {
-      if (isRetry) coordinator = await findCoordinator(cluster, id)
+      if (isRetry) coordinator = await cluster.coordinatorOf(id)
       return cluster.call(apis.describeGroups, { groups: [id] }, coordinator)
     })
     const group = groups.find(({ groupId }) => groupId === id)

@@ -78,9 +78,9 @@ async function offsetsWithLag(cluster: ClusterConnection, group: GroupFacts) {
   )
   const questions = committed.flatMap(({ topic, partition }) => {
     const leader = leaders.get(`${topic}/${partition}`) ?? -1
-    return leader < 0 ? [] : [{ topic, partition, leader, at: offsetAt.end }]
+    return leader < 0 ? [] : [{ topic, partition, leader }]
   })
-  const answers = await attempt(`read the lag of group ${group.id}`, () => cluster.offsets(questions))
+  const answers = await attempt(`read the lag of group ${group.id}`, () => cluster.offsets(questions, offsetAt.end))
   const ends = new Map(answers.map(({ topic, partition, offset }) => [`${topic}/${partition}`, offset]))
   const offsets = committed.map((position): ShownOffset => {
     const end = ends.get(`${position.topic}/${position.partition}`) ?? null

@@ -2,7 +2,6 @@
 
 import { exitCodes } from '../../base/errors.ts'
 import { apis } from '../../wire/api-keys.ts'
-import { askLeaders } from '../../wire/routing.ts'
 import {
   type ClusterConnection,
   refuseInternal,
@@ -91,18 +90,12 @@ export async function trimTopic(
     const sum = partitions.reduce((count, { deleted }) => count + deleted, 0)
     if (sum === 0) return note(`topic ${name}: there is nothing to delete`)
     if (flags.yes !== true) return note(`nothing was deleted; add --yes to delete ${counted(sum, 'record')} of ${name}`)
-    await attempt(`trim topic ${name}`, () => cluster.withRetries(() => deleteRecords(cluster, name, partitions)))
+    const led = partitions.map(({ partition, newStart }) => {
+      const leader = topic.partitions.find(one => one.partition === partition)?.leader ?? -1
+      return { topic: name, partition, leader, offset: newStart }
+    })
+    await attempt(`trim topic ${name}`, () => cluster.deleteRecords(led))
     note(`topic ${name}: deleted ${counted(sum, 'record')}`)
-  })
-}
-
-async function deleteRecords(cluster: ClusterConnection, name: string, trims: readonly Trim[]): Promise<void> {
-  const { partitions: all } = await cluster.topic(name)
-  const led = trims.map(trim => ({ ...trim, topic: name, leader: all[trim.partition]?.leader ?? -1 }))
-  await askLeaders(led, {
-    fieldsOf: ({ newStart }) => ({ offset: newStart }),
-    send: async (topics, first) =>
-      cluster.call(apis.deleteRecords, { topics, timeoutMs: requestMsMax }, await cluster.leaderOf(first)),
   })
 }
 

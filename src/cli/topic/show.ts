@@ -1,7 +1,7 @@
 /** `topic ls` and `topic info`: list and describe topics. */
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { Address } from '../../platform/sockets/address.ts'
-import { type ClusterConnection, offsetAt, type TopicFacts, withCluster } from '../client/connection.ts'
+import { type ClusterConnection, offsetAt, partitionsOf, type TopicFacts, withCluster } from '../client/connection.ts'
 import { leadersAt } from '../client/one-address.ts'
 import { describeConfigs, kinds } from '../client/resource-configs.ts'
 import { linkLines, linkOf } from '../link/show.ts'
@@ -54,10 +54,7 @@ export async function listTopics(flags: BrokerFlags & OutputFlags & { readonly i
  */
 async function recordsOf(cluster: ClusterConnection, topics: readonly TopicFacts[]): Promise<Map<string, number>> {
   const led = topics.filter(({ partitions }) => partitions.every(({ leader }) => leader >= 0))
-  const questions = led.flatMap(({ name, partitions }) =>
-    partitions.map(({ partition, leader }) => ({ topic: name, partition, leader })),
-  )
-  const ask = (at: number) => cluster.offsets(questions.map(question => ({ ...question, at })))
+  const ask = (at: number) => cluster.offsets(led.flatMap(partitionsOf), at)
   const [starts, ends] = await attempt('read offsets', () => Promise.all([ask(offsetAt.beginning), ask(offsetAt.end)]))
   const sums = new Map<string, number>()
   for (const { topic, offset } of ends) sums.set(topic, (sums.get(topic) ?? 0) + offset)

@@ -1,11 +1,12 @@
 /** What `ping()` and the calls of the administration share: a deadline, a signal and retries. */
 import { TidelogError } from '../../../base/errors.ts'
 import type { Clock } from '../../../io/clock.ts'
+import type { Retries } from '../../../wire/routing.ts'
 import { checkOptions, durationMs } from '../../shared/arguments.ts'
 import type { CallOptions } from '../api/admin-types.ts'
 import { type Cluster, ConnectionPool } from '../connections/cluster.ts'
 import { checkSignal } from '../core/arguments.ts'
-import { type Reporter, retrying } from '../core/failures.ts'
+import { isPassing, type Reporter, retrying } from '../core/failures.ts'
 import { pause, within } from '../core/waits.ts'
 
 export interface AdminDeps {
@@ -28,6 +29,12 @@ export interface AdminCall {
 
 /** A change of the metadata takes a moment to reach all brokers. */
 const settle = { msMax: 3000, gapMs: 100 }
+
+/** Follows a leader that is moving. */
+export function whileSettling(clock: Clock): Retries {
+  const untilMs = clock.monotonicMs() + settle.msMax
+  return { gapMs: settle.gapMs, mayRetry: error => isPassing(error) && clock.monotonicMs() < untilMs }
+}
 
 export const callOptionNames = ['timeoutMs', 'signal']
 

@@ -2,18 +2,15 @@
 import { isOfDeletedTopic } from '../../../wire/groups/offset-metadata.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../../../wire/messages/list-offsets.ts'
-import { askLeaders } from '../../../wire/routing.ts'
 import { checkOptions } from '../../shared/arguments.ts'
 import type { CallOptions, GroupLag, PartitionLag, PartitionOffsets } from '../api/admin-types.ts'
 import type { KafkaError } from '../api/errors.ts'
-import { brokerError } from '../connections/broker-errors.ts'
 import type { Cluster, TopicMetadata } from '../connections/cluster.ts'
 import { Coordinator } from '../connections/coordinator.ts'
-import { indexed, requests } from '../connections/requests.ts'
+import { indexed, requests, routedRequest } from '../connections/requests.ts'
 import { shortName } from '../core/arguments.ts'
 import { isPassing } from '../core/failures.ts'
-import { unlessAborted } from '../core/waits.ts'
-import { type AdminCall, type AdminDeps, callOptionNames, runCall } from './call.ts'
+import { type AdminCall, type AdminDeps, callOptionNames, runCall, whileSettling } from './call.ts'
 
 interface FoundTopic {
   readonly name: string
@@ -92,7 +89,7 @@ function lagOf({ earliest, latest }: PartitionOffsets, committed: number | null)
   return committed > latest ? null : latest - committed
 }
 
-/** A leader may be moving, and a topic may be new to this broker. So a result with a gap gets further attempts. */
+/** A topic may be new to this broker, so a missing one gets further attempts. */
 function findTopics(cluster: Cluster, call: AdminCall, names: readonly string[]) {
   const attempt = async () => {
     const described = await call.retrying(async () => {
@@ -102,56 +99,34 @@ function findTopics(cluster: Cluster, call: AdminCall, names: readonly string[])
     })
     const topics = described.flatMap(([name, metadata]) => (metadata instanceof Error ? [] : [{ name, metadata }]))
     const missing = described.flatMap(([, result]) => (result instanceof Error ? [result] : []))
-    return { found: await withOffsets(call, topics), missing }
+    return { found: await withOffsets(cluster, call, topics), missing }
   }
-  const isKnown = ({ earliest, latest }: PartitionOffsets) => earliest !== null && latest !== null
-  return call.settling(
-    attempt,
-    ({ found, missing }) => missing.length === 0 && found.every(({ partitions }) => partitions.every(isKnown)),
-  )
+  return call.settling(attempt, ({ missing }) => missing.length === 0)
 }
 
-async function withOffsets(call: AdminCall, topics: readonly Omit<FoundTopic, 'partitions'>[]): Promise<FoundTopic[]> {
-  const places = topics.map(({ name, metadata }) =>
+async function withOffsets(cluster: Cluster, call: AdminCall, topics: readonly Omit<FoundTopic, 'partitions'>[]) {
+  const places = topics.flatMap(({ name: topic, metadata }) =>
     metadata.leaders.map((led, partition) => ({
-      topic: name,
+      topic,
       partition,
-      leader: led?.broker,
+      leader: led?.broker.nodeId ?? -1,
       epoch: led?.epoch ?? -1,
     })),
   )
-  const led = places.flat().filter(({ leader }) => leader !== undefined)
   const offsetsAt = async (timestamp: number) => {
-    const parts = await askLeaders(led, {
-      fieldsOf: ({ epoch }) => ({ currentLeaderEpoch: epoch, timestamp }),
-      send: async (asked, { leader }) => {
-        const request = call.pool.to(leader!).request(requests.listOffsets, { replicaId: -1, topics: asked })
-        return unlessAborted(request, call.signal)
-      },
-      onFailure: error => {
-        if (!isPassing(error)) throw error
-        return null
-      },
+    const results = await cluster.router.offsets(places, timestamp, {
+      send: (leader, api, body) => call.pool.to(leader).request(routedRequest(api), body),
+      retries: whileSettling(cluster.host.clock),
+      signal: call.signal,
     })
-    return (place: (typeof led)[number]) => {
-      const part = parts.get(place)
-      if (part == null) return null
-      if (part.errorCode === 0) return part.offset >= 0 ? part.offset : null
-      const error = brokerError(`look up the offsets of ${place.topic}`, part, place)
-      if (!isPassing(error)) throw error
-      return null
-    }
+    return results.map(result => {
+      if (typeof result === 'number') return result
+      if (isPassing(result.error)) return null
+      throw result.error
+    })
   }
-  const [earliestOf, latestOf] = await Promise.all([
-    offsetsAt(listOffsetsTimes.earliest),
-    offsetsAt(listOffsetsTimes.latest),
-  ])
-  return topics.map((topic, at) => ({
-    ...topic,
-    partitions: places[at]!.map(one => ({
-      partition: one.partition,
-      earliest: earliestOf(one),
-      latest: latestOf(one),
-    })),
-  }))
+  const [starts, ends] = await Promise.all([offsetsAt(listOffsetsTimes.earliest), offsetsAt(listOffsetsTimes.latest)])
+  const all = places.map(({ partition }, at) => ({ partition, earliest: starts[at] ?? null, latest: ends[at] ?? null }))
+  const byTopic = Map.groupBy(all, (_, at) => places[at]?.topic)
+  return topics.map((topic): FoundTopic => ({ ...topic, partitions: byTopic.get(topic.name) ?? [] }))
 }

@@ -4,19 +4,17 @@ import type { TidelogError } from '../../../base/errors.ts'
 import { noTopicId } from '../../../base/ids.ts'
 import type { Api } from '../../../wire/api-keys.ts'
 import type { Body } from '../../../wire/messages/schema.ts'
+import { type Broker, Router } from '../../../wire/routing.ts'
 import { KafkaError } from '../api/errors.ts'
-import { type Address, addressText, type Host } from '../api/host.ts'
+import { addressText, type Host } from '../api/host.ts'
 import { closedError, log } from '../core/failures.ts'
 import type { Settings } from '../core/settings.ts'
 import { brokerError, throttled } from './broker-errors.ts'
 import { Connection, type ConnectionDeps, type RequestBody } from './connection.ts'
 import { type Login, SaslLogin } from './login.ts'
-import { type Request, requests } from './requests.ts'
+import { type Request, routedRequest } from './requests.ts'
 
-export interface Broker extends Address {
-  /** Includes the node id, because several brokers may be behind one address. */
-  readonly key: string
-}
+export type { Broker }
 
 export interface Leader {
   readonly broker: Broker
@@ -37,12 +35,6 @@ export const isNewTopic = (former: TopicMetadata, current: TopicMetadata): boole
   (['clusterId', 'topicId'] as const).some(
     id => former[id] !== null && current[id] !== null && former[id] !== current[id],
   )
-
-export const brokerAt = ({ nodeId, host, port }: Address & { readonly nodeId: number }): Broker => ({
-  key: `${nodeId}@${addressText({ host, port })}`,
-  host,
-  port,
-})
 
 /** The most that metadata is old while it is in use. An added partition is noticed after this time. */
 export const metadataAgeMsMax = 30_000
@@ -97,12 +89,10 @@ export class Cluster implements ConnectionDeps {
   readonly login: Login | null
   /** For requests that a broker answers at once. */
   readonly pool = new ConnectionPool(this)
+  readonly router: Router
   hasReached = false
-  readonly #seeds: readonly Broker[]
   readonly #misconfigured = new Set<Broker>()
   readonly #failedMs = new BoundedMap<string, number>(1000)
-  #brokers: ReadonlyMap<number, Broker> = new Map()
-  #current: Broker
   #lookupMs = Number.NEGATIVE_INFINITY
   #repeats = 0
   #throttledUntilMs = Number.NEGATIVE_INFINITY
@@ -111,13 +101,24 @@ export class Cluster implements ConnectionDeps {
     this.host = host
     this.settings = settings
     this.login = login ?? (settings.credentials && new SaslLogin(host, settings.credentials, settings.hasTls))
-    this.#seeds = settings.seeds.map(address => brokerAt({ nodeId: -1, ...address }))
-    this.#current = this.#seeds[host.random.bytes(2).readUInt16BE() % this.#seeds.length] as Broker
+    const { clock, random } = host
+    this.router = new Router(settings.seeds, {
+      name: 'the cluster',
+      clock,
+      send: (broker, api, body) => this.#send(this.pool, broker, routedRequest(api), body),
+      refusal: brokerError,
+      noRoute: fact => new KafkaError('UNREACHABLE', `${fact.replace(/^./, first => first.toUpperCase())}.`),
+      isAvoided: broker =>
+        clock.monotonicMs() - (this.#failedMs.get(addressText(broker)) ?? Number.NEGATIVE_INFINITY) < avoidMs,
+      onLookup: () => this.#noteLookup(),
+    })
+    const { seeds } = this.router
+    this.router.current = seeds[random.bytes(2).readUInt16BE() % seeds.length] as Broker
   }
 
   /** From the latest metadata. */
   get brokers(): ReadonlyMap<number, Broker> {
-    return this.#brokers
+    return this.router.brokers
   }
 
   /** What a timeout quotes, if a quota has lately held back the client. */
@@ -131,54 +132,23 @@ export class Cluster implements ConnectionDeps {
 
   noteFailure(broker: Broker): void {
     this.#failedMs.set(addressText(broker), this.host.clock.monotonicMs())
-    if (addressText(broker) === addressText(this.#current)) this.moveOn()
+    if (addressText(broker) === addressText(this.router.current)) this.moveOn()
   }
 
-  /** Lets another broker answer from now on. The given addresses stay candidates, because all brokers may be replaced. */
+  /** Lets another broker answer from now on. */
   moveOn(): void {
-    const all = [...this.#brokers.values(), ...this.#seeds]
-    const next = all.findIndex(({ key }) => key === this.#current.key) + 1
-    const candidates = [...all.slice(next), ...all.slice(0, next)]
-    const sinceMs = this.host.clock.monotonicMs() - avoidMs
-    const isWell = (broker: Broker) => (this.#failedMs.get(addressText(broker)) ?? sinceMs) <= sinceMs
-    this.#current = candidates.find(isWell) ?? (candidates[0] as Broker)
+    this.router.moveOn()
     this.#repeats = 0
   }
 
-  /** Call for each lookup of a leader or coordinator. After several in a row, another broker is asked. */
-  noteLookup(): void {
-    const nowMs = this.host.clock.monotonicMs()
-    this.#repeats = nowMs - this.#lookupMs < repeats.withinMs ? this.#repeats + 1 : 0
-    this.#lookupMs = nowMs
-    if (this.#repeats >= repeats.countMax) this.moveOn()
-  }
-
   /** Makes one attempt at any broker. */
-  async request<A extends Api>(
-    request: Request<A>,
-    body: RequestBody<A>,
-    pool = this.pool,
-  ): Promise<Body<A['response']>> {
-    const broker = this.#current
-    try {
-      const response = await pool.to(broker).request(request, body)
-      this.hasReached = true
-      return response
-    } catch (error) {
-      if (!(error instanceof KafkaError) || error.code !== 'CONFIG' || this.hasReached) throw error
-      // One wrong address among several does not stop the client.
-      if (this.#misconfigured.add(broker).size >= this.#seeds.length) throw error
-      if (broker === this.#current) this.moveOn()
-      throw new KafkaError('UNREACHABLE', error.message, error)
-    }
+  request<A extends Api>(request: Request<A>, body: RequestBody<A>, pool = this.pool): Promise<Body<A['response']>> {
+    return this.router.ask('any', broker => this.#send(pool, broker, request, body))
   }
 
   /** Makes one attempt. The result has an entry for each name, whatever the response lacks. */
   async describe(names: readonly string[], mayCreate = false): Promise<Map<string, TopicMetadata | TidelogError>> {
-    this.noteLookup()
-    const asked = { topics: names.map(name => ({ name })), allowAutoTopicCreation: mayCreate }
-    const { brokers, topics, clusterId } = await this.request(requests.metadata, asked)
-    const byId = this.#noteBrokers(brokers)
+    const { topics, clusterId } = await this.router.metadata(names, mayCreate)
     const byName = new Map(topics.map(topic => [topic.name, topic]))
     const metadataOf = (name: string): TopicMetadata | TidelogError => {
       const topic = byName.get(name)
@@ -192,7 +162,7 @@ export class Cluster implements ConnectionDeps {
       }
       const leaders = topic.partitions.map((_, index) => {
         const { leaderId, leaderEpoch } = byIndex.get(index)!
-        const broker = byId.get(leaderId)
+        const broker = this.brokers.get(leaderId)
         return broker === undefined ? null : { broker, epoch: leaderEpoch }
       })
       return { clusterId, topicId: topic.topicId === noTopicId ? null : topic.topicId, leaders }
@@ -202,18 +172,29 @@ export class Cluster implements ConnectionDeps {
 
   /** Makes one attempt. Leaves out the internal topics, and those that the user may not describe. */
   async topicNames(): Promise<string[]> {
-    const { brokers, topics } = await this.request(requests.metadata, { topics: null, allowAutoTopicCreation: false })
-    this.#noteBrokers(brokers)
+    const { topics } = await this.router.metadata(null)
     return topics.flatMap(({ name, isInternal }) => (isInternal || name === null ? [] : [name]))
   }
 
-  #noteBrokers(brokers: readonly (Address & { readonly nodeId: number })[]): ReadonlyMap<number, Broker> {
-    // Such a broker knows no topic either, and refuses to create one.
-    if (brokers.length === 0) {
-      this.moveOn()
-      throw new KafkaError('UNREACHABLE', 'The cluster lists no brokers, as happens while it starts.')
+  /** After several lookups in a row, another broker is asked. */
+  #noteLookup(): void {
+    const nowMs = this.host.clock.monotonicMs()
+    this.#repeats = nowMs - this.#lookupMs < repeats.withinMs ? this.#repeats + 1 : 0
+    this.#lookupMs = nowMs
+    if (this.#repeats >= repeats.countMax) this.moveOn()
+  }
+
+  async #send<A extends Api>(pool: ConnectionPool, broker: Broker, request: Request<A>, body: RequestBody<A>) {
+    try {
+      const response = await pool.to(broker).request(request, body)
+      this.hasReached = true
+      return response
+    } catch (error) {
+      if (!(error instanceof KafkaError) || error.code !== 'CONFIG' || this.hasReached) throw error
+      // One wrong address among several does not stop the client.
+      if (this.#misconfigured.add(broker).size >= this.router.seeds.length) throw error
+      if (broker === this.router.current) this.moveOn()
+      throw new KafkaError('UNREACHABLE', error.message, error)
     }
-    this.#brokers = new Map(brokers.map(broker => [broker.nodeId, brokerAt(broker)]))
-    return this.#brokers
   }
 }

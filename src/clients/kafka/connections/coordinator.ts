@@ -1,14 +1,13 @@
 /** Finds the coordinator of a group or a transactional id, and sends it requests. Each call makes one attempt. */
 import type { Api } from '../../../wire/api-keys.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
-import { coordinatorKeyTypes } from '../../../wire/messages/find-coordinator.ts'
 import type { Body } from '../../../wire/messages/schema.ts'
 import type { KafkaError } from '../api/errors.ts'
 import type { TopicPartition } from '../api/types.ts'
 import { brokerError } from './broker-errors.ts'
-import { type Broker, brokerAt, type Cluster, ConnectionPool } from './cluster.ts'
+import { type Broker, type Cluster, ConnectionPool } from './cluster.ts'
 import type { RequestBody } from './connection.ts'
-import { type Request, requests } from './requests.ts'
+import type { Request } from './requests.ts'
 
 const moved: readonly number[] = [kafkaErrors.NOT_COORDINATOR, kafkaErrors.COORDINATOR_NOT_AVAILABLE]
 
@@ -37,7 +36,7 @@ export class Coordinator {
     body: RequestBody<A>,
     timeoutMs = this.#timeoutMs,
   ): Promise<Body<A['response']>> {
-    this.#broker ??= this.#find()
+    this.#broker ??= this.#cluster.router.locate({ kind: this.#kind, id: this.key })
     const broker = this.#broker
     try {
       const response = await this.#pool.to(await broker).request(request, body, timeoutMs)
@@ -67,15 +66,5 @@ export class Coordinator {
 
   close(): void {
     this.#pool.close()
-  }
-
-  async #find(): Promise<Broker> {
-    this.#cluster.noteLookup()
-    const found = await this.#cluster.request(requests.findCoordinator, {
-      key: this.key,
-      keyType: coordinatorKeyTypes[this.#kind],
-    })
-    if (found.errorCode === 0) return brokerAt(found)
-    throw brokerError(`find the coordinator of the ${this.#kind} ${this.key}`, found)
   }
 }

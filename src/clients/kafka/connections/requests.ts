@@ -43,6 +43,10 @@ export const requests = {
   endTxn: request(apis.endTxn, 1, 3),
 } as const
 
+/** The versions of a request that the `Router` makes. */
+export const routedRequest = <A extends Api>(api: A) =>
+  Object.values<Request>(requests).find(one => one.api === api) as Request<A>
+
 /** Groups items into the list of topics that most requests have. */
 export function byTopic<Item, Part, Topic>(
   items: Iterable<Item & { readonly topic: string }>,

@@ -4,30 +4,8 @@ import { onAbort } from '../../../base/on-abort.ts'
 import type { Clock, Timer } from '../../../io/clock.ts'
 import type { Host } from '../api/host.ts'
 
+export { pause, unlessAborted } from '../../../io/abortable.ts'
 export { isThenable, mapInOrder } from '../../shared/maybe-async.ts'
-
-/** Resolves after `ms`, or when the signal aborts. */
-export function pause(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise(resolve => {
-    if (signal.aborted) return resolve()
-    const end = () => {
-      timer?.cancel()
-      unsubscribe()
-      resolve()
-    }
-    const timer = Number.isFinite(ms) ? clock.setTimer(ms, end) : null
-    const unsubscribe = onAbort(signal, end)
-  })
-}
-
-/** Settles like `work`, unless the signal aborts first. It then rejects with the signal's reason. */
-export function unlessAborted<T>(work: T | PromiseLike<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const unsubscribe = onAbort(signal, () => reject(signal.reason))
-    if (signal.aborted) reject(signal.reason)
-    Promise.resolve(work).then(resolve, reject).finally(unsubscribe)
-  })
-}
 
 /** Runs `work` with a signal that aborts with any of `signals`, or with `TIMED_OUT` after `ms`. */
 export async function within<T>(
