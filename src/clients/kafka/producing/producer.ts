@@ -343,6 +343,7 @@ export class Producer {
       return
     }
     const former = topic.metadata
+    const wasMissing = topic.failures.last?.code === 'NOT_FOUND'
     topic.metadata = result
     topic.askedMs = askedMs
     topic.failures.reset()
@@ -353,7 +354,8 @@ export class Producer {
       const [before, now] = [former?.leaders[partition], result.leaders[partition]]
       if (now != null && before?.broker.key !== now.broker.key) queue.failures.retryAtMs = 0
     }
-    if (!isNew && former?.topicId !== null) return
+    // After a reset of an embedded broker, a topic comes back with its former id.
+    if (!isNew && !wasMissing && former?.topicId !== null) return
     const stranded = [...topic.queues.values()].filter(({ partition }) => partition >= result.leaders.length)
     const calls = stranded.flatMap(queue => queue.calls())
     const message = `The topic ${name} was created anew, with only ${result.leaders.length} partitions.`

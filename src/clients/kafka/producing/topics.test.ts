@@ -73,6 +73,24 @@ describe('a producer', () => {
   )
 
   it(
+    'fails a record whose topic was missing, and has come back with its former id but without that partition',
+    rigged({ topics: { t: 2 } }, async rig => {
+      const topic = rig.connect({ onError() {} }).topic('t')
+      await topic.produce({ partition: 1, value: 1 })
+      const { topicId } = (await rig.admin.ask(apis.metadata, 12, { topics: [{ name: 't' }] })).topics[0]!
+      rig.network.on(apis.metadata, async ({ forward }) => {
+        const response = await forward()
+        return { ...response, topics: response.topics.map(each => ({ ...each, topicId })) }
+      })
+      await remove(rig)
+      await assert.rejects(topic.produce({ partition: 1, value: 2 }), {
+        code: 'NOT_FOUND',
+        message: /only 1 partition/,
+      })
+    }),
+  )
+
+  it(
     'lets the broker create a deleted topic again, and stores the record there',
     rigged(one, async rig => {
       const topic = rig.connect().topic('t')

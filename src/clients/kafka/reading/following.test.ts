@@ -16,6 +16,36 @@ function follow(rig: Rig, options: ReadOptions = {}) {
   return { reading, values }
 }
 
+it(
+  'a read of one partition throws if its topic comes back without it and without a new id, but outlasts stale metadata',
+  rigged({ topics: { t: 2 } }, async rig => {
+    const reading = rig
+      .connect({ onError() {} })
+      .topic('t')
+      .read({ partition: 1, until: 'never' })
+    let error: unknown
+    collect(reading).catch(thrown => (error = thrown))
+    await reading.ready
+    const shrink = () => {
+      const remove = rig.network.on(apis.metadata, async ({ forward }) => {
+        const response = await forward()
+        const topics = response.topics.map(topic => ({ ...topic, partitions: topic.partitions.slice(0, 1) }))
+        return { ...response, topics }
+      })
+      rig.network.cut()
+      return remove
+    }
+    const restore = shrink()
+    await rig.sleep(1000)
+    restore()
+    await rig.sleep(5000)
+    assert.equal(error, undefined)
+    shrink()
+    await rig.sleep(10_000)
+    assert.match(String(error), /has no partition 1; it has 1/)
+  }),
+)
+
 describe('from for each partition', () => {
   it(
     'starts the others at their earliest record',

@@ -123,6 +123,8 @@ class Reader {
   /** The cursors that have more to deliver. Null until the partitions are known. */
   #open: Set<Cursor> | null = null
   #count = 0
+  /** Set while the metadata lacks a partition that the read has named. */
+  #lacking: KafkaError | null = null
   /** The cursors that may have something to take, in turn. */
   readonly #changed = new Set<Cursor>()
   #failure: TidelogError | null = null
@@ -145,6 +147,7 @@ class Reader {
       onError: (error, lastedMs) => {
         this.#lastError = error
         if (!isPassing(error) || (error.code === 'NOT_FOUND' && lastedMs >= missingMsMax)) this.#fail(error)
+        else if (this.#lacking !== null && lastedMs >= missingMsMax) this.#fail(this.#lacking)
       },
     })
   }
@@ -322,12 +325,13 @@ class Reader {
     const { partitions, from, starts, until } = this.#plan
     const topic = this.#topic
     const isFirst = this.#open === null
+    const missing = [...(partitions ?? []), ...(isFirst ? starts.keys() : [])].find(one => one >= count)
+    const message = `The topic ${topic} has no partition ${missing}; it has ${count}.`
+    // Later, the metadata may only be stale. But a topic can also come back smaller, with no new id to show that.
+    this.#lacking = missing === undefined ? null : new KafkaError('NOT_FOUND', message, { topic })
     if (!isFirst && (partitions !== null || until === 'end')) return
-    const missing = isFirst ? [...(partitions ?? []), ...starts.keys()].find(one => one >= count) : undefined
-    if (missing !== undefined) {
-      this.#fail(
-        new KafkaError('NOT_FOUND', `The topic ${topic} has no partition ${missing}; it has ${count}.`, { topic }),
-      )
+    if (this.#lacking !== null) {
+      this.#fail(this.#lacking)
       return
     }
     this.#open ??= new Set()
