@@ -227,6 +227,12 @@ it('the process ends with a failure if its worker is refused', async t => {
   assert.match(lines.join(), /slow-jobs/)
 })
 
+it('an application starts although a provider has a field named constructor', async t => {
+  const providers = [{ provide: 'labels', useValue: { constructor: 'builder' } }]
+  const { app } = await startApp(await brokerFor(t), { imports, providers })
+  assert.equal(app.get('labels').constructor, 'builder')
+})
+
 it('Terminus shows a queue as up, and as down without its broker', async t => {
   const broker = await brokerFor(t)
   const { app, mail } = await startApp(broker, { imports: [...imports, TerminusModule] })

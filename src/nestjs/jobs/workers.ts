@@ -47,7 +47,8 @@ class Workers implements OnApplicationBootstrap, OnModuleDestroy {
     const byInstance = new Map(providers.map(provider => [provider.instance, provider]))
     try {
       for (const [instance, provider] of byInstance) {
-        const declared = reflector.get<DeclaredProcessor | undefined>(processorKey, instance?.constructor ?? Object)
+        if (typeof instance?.constructor !== 'function') continue
+        const declared = reflector.get<DeclaredProcessor | undefined>(processorKey, instance.constructor)
         if (declared !== undefined) this.#start(provider, declared)
       }
     } catch (error) {
