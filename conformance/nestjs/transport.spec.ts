@@ -189,6 +189,23 @@ for (const partitions of [1, 3]) {
   })
 }
 
+it('callers spread over the partitions of their reply topic, and get replies after it has come back with fewer', async t => {
+  const broker = await brokerFor(t)
+  await broker.createTopic('double')
+  await broker.createTopic('double.reply', { partitions: 16 })
+  await listen(ourServer(broker, { concurrency: 10 }), Doubler)
+  const clients = Array.from({ length: 10 }, () => ourClient(broker, { replyTimeoutMs: 30_000 }))
+  const askAll = () =>
+    Promise.all(clients.map(async (client, n) => assert.deepEqual(await ask(client, 'double', { n }), [{ n: n * 2 }])))
+  await askAll()
+  const used = new Set<number>()
+  for await (const { partition } of broker.read('double.reply')) used.add(partition)
+  assert.ok(used.size > 1)
+  await broker.deleteTopic('double.reply')
+  await askAll()
+  await askAll()
+})
+
 it('a caller gets its reply from the next server, if the first is killed in the handler', async t => {
   const broker = await brokerFor(t)
   await broker.createTopic('slow')
@@ -471,6 +488,11 @@ it('an application that starts once gets its replies after each reset', async t 
   for (const snapshot of [empty, empty, undefined, undefined]) {
     for (const n of [1, 2]) assert.deepEqual(await ask(client, 'double', { n }), [{ n: n * 2 }])
     await broker.reset(snapshot)
+  }
+  // With one request in each test, a reply topic that began anew would soon end at the client's position.
+  for (const n of [1, 2, 3]) {
+    assert.deepEqual(await ask(client, 'double', { n }), [{ n: n * 2 }])
+    await broker.reset()
   }
 })
 

@@ -25,6 +25,8 @@ export class ConsumerStarts {
   readonly #members = new BoundedMap<string, Sighting>(entriesMax)
   /** By client id and partition, the first fetch on each connection. */
   readonly #fetches = new BoundedMap<string, (Sighting & { readonly offset: Offset })[]>(entriesMax)
+  /** By the name or id of a topic, the connections that have fetched it. */
+  readonly #readers = new BoundedMap<string, readonly AbortSignal[]>(entriesMax)
 
   note(call: Call): void {
     const closing = closingOf(call.connection)
@@ -33,6 +35,9 @@ export class ConsumerStarts {
     if (member !== null)
       this.#members.set(member.memberId, { order: this.#members.get(member.memberId)?.order ?? ++this.#count, closing })
     for (const { topic, topicId, partitions } of bodyOf(call, apis.fetch)?.topics ?? []) {
+      const readers = this.#readers.get(topic || topicId) ?? []
+      if (!readers.includes(closing))
+        this.#readers.set(topic || topicId, [...readers.filter(({ aborted }) => !aborted), closing])
       for (const { partition, fetchOffset } of partitions) {
         const key = `${call.clientId ?? ''} ${topic || topicId} ${partition}`
         const firsts = this.#fetches.get(key) ?? []
@@ -41,6 +46,11 @@ export class ConsumerStarts {
         this.#fetches.set(key, [...firsts.slice(1 - connectionsMax), first])
       }
     }
+  }
+
+  /** Whether a connection that has fetched the topic is still open. */
+  hasReader({ name, id = name }: { readonly name: string; readonly id?: string | undefined }): boolean {
+    return [name, id].some(key => this.#readers.get(key)?.some(({ aborted }) => !aborted))
   }
 
   /** A member that ended without leaving stays in its group, and reads nothing more. */

@@ -340,6 +340,21 @@ describe('a topic after a reset of an embedded broker', () => {
     assert.notEqual(idOf(broker), id)
   })
 
+  it('is kept with its offsets if a client reads its replies there without a group', async () => {
+    await using broker = await startBroker()
+    await using client = await clientOf(broker)
+    for (const topic of ['t', 'read.reply', 'unread.reply']) {
+      await broker.createTopic(topic)
+      await broker.produce(topic, { value: 'x' })
+    }
+    const partitions = [{ partition: 0, fetchOffset: 1, partitionMaxBytes: 1000 }]
+    const topics = ['t', 'read.reply'].map(topic => ({ topic, partitions }))
+    await client.call(apis.fetch, 12, { maxWaitMs: 0, minBytes: 0, topics })
+    await broker.reset()
+    assert.deepEqual([idOf(broker), idOf(broker, 'unread.reply')], [undefined, undefined])
+    assert.deepEqual(await broker.produce('read.reply', { value: 'y' }), [{ partition: 0, offset: 1 }])
+  })
+
   for (const mayCreate of [true, false]) {
     it(`is ${mayCreate ? '' : 'not '}created for a transaction if auto.create.topics.enable is ${mayCreate}`, async () => {
       const configs = { 'transaction.state.log.num.partitions': 1, 'auto.create.topics.enable': mayCreate }

@@ -142,9 +142,12 @@ export class Resets {
   }
 
   async #keepClients(groups: readonly KeptGroup[], topics: ReadonlyMap<string, KeptTopic>): Promise<void> {
-    const { server, gateway, keptGroups, keptQueues } = this.#deps
+    const { server, gateway, keptGroups, keptQueues, starts } = this.#deps
     const restored = this.topics.noteRemoved(topics)
     const consumed = new Set(groups.flatMap(group => group.topics))
+    // The client of `tidelog-nestjs` reads its replies without a group, and would miss those below its position.
+    for (const topic of topics.values())
+      if (topic.name.endsWith('.reply') && starts.hasReader(topic)) consumed.add(topic.name)
     for (const topic of topics.values()) if (consumed.has(topic.name)) await restoreTopic(server.engine, topic)
     for (const group of groups) await keptGroups.restore(server.broker.groups, gateway(), group)
     await keptQueues.restore(topics)

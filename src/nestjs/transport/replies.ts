@@ -1,7 +1,8 @@
 /**
- * Reads the replies to one pattern. It follows the first partition of their topic without a group, so no other instance can
- * take that partition away while a request waits. Instances ignore each other's replies.
+ * Reads the replies to one pattern. It follows a random partition of their topic without a group, so no other instance can
+ * take that partition away while a request waits. Instances that share a partition ignore each other's replies.
  */
+import { randomInt } from 'node:crypto'
 import { KafkaHeaders } from '@nestjs/microservices'
 import type { ConsumedRecord, Kafka, TidelogError } from '../../kafka.ts'
 import { headerOf, topicOf } from './messages.ts'
@@ -39,14 +40,20 @@ export class Replies {
 
   /** Ends only with an error, which is `CLOSED` when the client closes. */
   async #follow(onReady: (partition: number) => void): Promise<never> {
-    const partition = 0
+    const topic = topicOf(this.#kafka, this.#name)
+    let partition: number | undefined
     let from: 'latest' | 'earliest' = 'latest'
     for (;;) {
       await this.#kafka.createTopic(this.#name, { ifNotExists: true })
       try {
-        const records = topicOf(this.#kafka, this.#name).read({ partition, from, until: 'never' })
+        const { length } = await topic.partitions()
+        partition ??= randomInt(length)
+        // The topic has come back with fewer partitions. A server then replies to the first.
+        if (partition >= length) partition = 0
+        const records = topic.read({ partition, from, until: 'never' })
         await records.ready
         onReady(partition)
+        this.#partition = Promise.resolve(partition)
         for await (const record of records)
           await this.waiting.get(headerOf(record, KafkaHeaders.CORRELATION_ID) ?? '')?.onReply(record)
       } catch (error) {

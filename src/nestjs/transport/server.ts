@@ -255,6 +255,9 @@ export class KafkaServer extends Server implements CustomTransportStrategy, OnMo
     } catch (error) {
       const { code, message } = asError(error) as TidelogError
       if (passingFailures.includes(code)) throw error
+      // The topic may have come back with fewer partitions. Its callers then read the first.
+      if (code === 'NOT_FOUND' && Number(caller.partition) > 0)
+        return this.#reply(packet, { ...caller, partition: '0' }, signal)
       this.logger.error(`A reply to ${caller.topic} cannot be sent: ${message}`)
       const isTopicUsable = code !== 'NOT_FOUND' && err !== internalError
       if (isTopicUsable) await this.#reply({ err: internalError, isDisposed: true }, caller, signal)
