@@ -82,6 +82,13 @@ export type Decoded = { readonly id: number; readonly guid?: string } & (
   | { readonly problem: string }
 )
 
+export type JsonOrProblem = string | { readonly problem: string }
+
+export function decodedOf(schema: SchemaKey, { id, type }: KnownSchema, result: JsonOrProblem): Decoded {
+  if (typeof result !== 'string') return { ...namesOf(schema, id), ...result }
+  return typeof schema === 'number' ? { id: schema, type, json: result } : { id, guid: schema, type, json: result }
+}
+
 export interface DecodedFields {
   readonly keyDecoded?: Decoded | undefined
   readonly valueDecoded?: Decoded | undefined

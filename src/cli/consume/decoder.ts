@@ -4,8 +4,9 @@
  */
 import { exitCodes } from '../../base/errors.ts'
 import { type Framed, framedIn } from '../../io/schema-framing.ts'
-import { type Decoded, type KnownSchema, namesOf, type SchemaKey, unknownSchema } from '../../io/schemas.ts'
+import { type Decoded, decodedOf, type KnownSchema, namesOf, type SchemaKey, unknownSchema } from '../../io/schemas.ts'
 import { nodeClock } from '../../platform/clock.ts'
+import { pack } from '../../platform/compute/packed.ts'
 import { SchemaProcess } from '../../platform/compute/schema-process.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import { askRegistry } from '../client/registry.ts'
@@ -39,9 +40,11 @@ export class RecordDecoder implements AsyncDisposable {
     records: readonly ConsumedRecord[],
     names: readonly ('key' | 'value')[],
   ): Promise<readonly ConsumedRecord[]> {
-    if (!records.some(record => names.some(name => framedIn(record, name)))) return records
-    const framed = records.map(record => Object.fromEntries(names.map(name => [name, framedIn(record, name)])))
-    const fields = framed.flatMap(each => Object.values(each).filter(one => one !== null))
+    const framed = (name: 'key' | 'value') => (names.includes(name) ? records.map(one => framedIn(one, name)) : [])
+    const keys = framed('key')
+    const values = framed('value')
+    const fields = keys.concat(values).filter(one => one !== null)
+    if (fields.length === 0) return records
     const decoded = new Map<Framed | null | undefined, Decoded>()
     for (let at = 0; at < fields.length; at += fieldsPerJob) {
       const byId = Map.groupBy(fields.slice(at, at + fieldsPerJob), one => one.schema)
@@ -55,11 +58,7 @@ export class RecordDecoder implements AsyncDisposable {
       this.#noted.add(id)
       note(printable(`not decoded with schema ${id}: ${one.problem}`))
     }
-    return framed.map(({ key, value }, index) => ({
-      ...records[index]!,
-      keyDecoded: decoded.get(key),
-      valueDecoded: decoded.get(value),
-    }))
+    return records.map((record, index) => withFields(record, decoded.get(keys[index]), decoded.get(values[index])))
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -91,18 +90,27 @@ export class RecordDecoder implements AsyncDisposable {
     const source = this.#schemas.get(id)
     const failed = (problem: string) => some.map(() => ({ ...namesOf(id, source?.id), problem }))
     if (source == null) return failed(source === null ? unknownSchema : this.#failure.message)
-    const job = { schemas: new Map([[id, source]]), fields: some }
-    return this.#parsers.do('', 'decode', job).catch(error => failed(error.message))
+    return this.#parsers.do('', 'decode', { source, fields: pack(some.map(one => one.bytes)) }).then(
+      results => results.map(result => decodedOf(id, source, result)),
+      error => failed(error.message),
+    )
   }
+}
+
+/** Names each field, because a spread that adds fields takes as long as decoding the record. */
+function withFields(record: ConsumedRecord, keyDecoded?: Decoded, valueDecoded?: Decoded): ConsumedRecord {
+  const { topic, partition, offset, timestampMs, key, value, headers } = record
+  return { topic, partition, offset, timestampMs, key, value, headers, keyDecoded, valueDecoded }
 }
 
 /** Replaces the decoded key and value with their JSON. */
 export function withJson(record: ConsumedRecord): ConsumedRecord {
   const { keyDecoded, valueDecoded } = record
   if (keyDecoded === undefined && valueDecoded === undefined) return record
-  const jsonOf = (decoded?: Decoded) => (decoded && 'json' in decoded ? Buffer.from(decoded.json) : null)
   return { ...record, key: jsonOf(keyDecoded) ?? record.key, value: jsonOf(valueDecoded) ?? record.value }
 }
+
+const jsonOf = (decoded?: Decoded) => (decoded && 'json' in decoded ? Buffer.from(decoded.json) : null)
 
 export function withIntegerKey(record: ConsumedRecord): ConsumedRecord {
   const { key } = record

@@ -1,7 +1,7 @@
 /** Counts what a sample of JSON values has in each place, as the decoder of a table reads it. */
 import type { SchemaSource } from '../../io/schemas.ts'
+import { Cursor } from '../../platform/schemas/cursor.ts'
 import { type Decoded, decode } from '../../platform/tables/decoders/by-schema.ts'
-import { Cursor } from '../../platform/tables/decoders/cursor.ts'
 import {
   acceptBytes,
   doubleAt,
@@ -80,7 +80,7 @@ export class JsonSample {
       this.count++
       this.#keptBytes += value.length + keptOverhead
       if (this.#keptBytes <= keptBytesMax) this.kept.push(Buffer.from(value))
-      const cursor = new Cursor(value)
+      const cursor = new Cursor(value, limits.recordValues)
       acceptBytes(cursor, byteOrderMark)
       this.#include(this.root, cursor)
     }

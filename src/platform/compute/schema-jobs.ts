@@ -5,11 +5,12 @@ import { asError, TidelogError } from '../../base/errors.ts'
 import type { Framed } from '../../io/schema-framing.ts'
 import {
   type Decoded,
+  decodedOf,
   entriesLastMark,
   type Identity,
   isSerialized,
+  type JsonOrProblem,
   type KnownSchema,
-  namesOf,
   type SchemaJobs,
   type SchemaKey,
   type SchemaSource,
@@ -134,27 +135,30 @@ export const schemaJobs: SchemaJobs = {
   },
 }
 
-/** Returns a function that decodes a key or value whose id has a source in `schemas`. Each is parsed at most once. */
-export function decoderOf(schemas: SchemasById): (framed: Framed) => Decoded {
-  const known = new Map<SchemaKey, { readonly parsed: unknown } | { readonly problem: string }>()
-  const parsedOnce = (source: SchemaSource) => {
+export function jsonDecoderOf(source: SchemaSource): (bytes: Buffer) => JsonOrProblem {
+  const format = formats[source.type]
+  let parsed: unknown
+  try {
+    parsed = parse(source)
+  } catch (error) {
+    return () => ({ problem: `the schema does not parse: ${messageOf(error)}` })
+  }
+  return bytes => {
     try {
-      return { parsed: parse(source) }
+      return bounded(format.decode(parsed, bytes))
     } catch (error) {
-      return { problem: `the schema does not parse: ${messageOf(error)}` }
+      return { problem: `the bytes do not fit the schema: ${messageOf(error)}` }
     }
   }
+}
+
+/** Returns a function that decodes a key or value whose id has a source in `schemas`. Each is parsed at most once. */
+export function decoderOf(schemas: SchemasById): (framed: Framed) => Decoded {
+  const known = new Map<SchemaKey, (bytes: Buffer) => JsonOrProblem>()
   return ({ schema: key, bytes }) => {
     const source = schemas.get(key) as KnownSchema
-    const schema = known.get(key) ?? parsedOnce(source)
-    known.set(key, schema)
-    const names = namesOf(key, source.id)
-    if ('problem' in schema) return { ...names, ...schema }
-    try {
-      return { ...names, type: source.type, json: bounded(formats[source.type].decode(schema.parsed, bytes)) }
-    } catch (error) {
-      return { ...names, problem: `the bytes do not fit the schema: ${messageOf(error)}` }
-    }
+    if (!known.has(key)) known.set(key, jsonDecoderOf(source))
+    return decodedOf(key, source, known.get(key)!(bytes))
   }
 }
 

@@ -2,22 +2,20 @@
 import { createContext, Script } from 'node:vm'
 import { asError } from '../../base/errors.ts'
 import type { ScanJob } from '../../io/record-scan.ts'
-import type { Framed } from '../../io/schema-framing.ts'
-import type { Decoded, SchemasById } from '../../io/schemas.ts'
+import type { JsonOrProblem, KnownSchema } from '../../io/schemas.ts'
 import { limitChild } from './child-limits.ts'
+import { type Packed, unpack } from './packed.ts'
 import { scanRecords } from './record-scan.ts'
-import { decoderOf, encodeValues, schemaJobs } from './schema-jobs.ts'
+import { decoderOf, encodeValues, jsonDecoderOf, schemaJobs } from './schema-jobs.ts'
 
 const jobs = {
   ...schemaJobs,
   encode: encodeValues,
   scan: (job: ScanJob) => scanRecords({ ...job, decode: decoderOf(job.schemas ?? new Map()) }),
-  /** Each of `fields` has the id of a source in `schemas`. */
-  decode({ schemas, fields }: { schemas: SchemasById; fields: readonly Framed[] }): Decoded[] {
-    const decode = decoderOf(schemas)
-    return fields.map(({ schema, bytes }) =>
-      decode({ schema, bytes: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length) }),
-    )
+  /** `fields` are the bytes after the name of the schema. */
+  decode({ source, fields }: { source: KnownSchema; fields: Packed }): JsonOrProblem[] {
+    const decode = jsonDecoderOf(source)
+    return unpack(fields).map(bytes => decode(bytes!))
   },
 }
 

@@ -1,15 +1,9 @@
 /** How values that JSON has no type for appear in a decoded record. */
-import { isUtf8 } from 'node:buffer'
 
 /** Longer decimals are shown as bytes: converting them takes more than linear time. */
 const decimalDigitsMax = 1000
 
 export const bytesJson = (bytes: Buffer): string => `"${bytes.toString('base64')}"`
-
-export function stringJson(bytes: Buffer): string {
-  if (!isUtf8(bytes)) throw new Error('a string in the record is not UTF-8')
-  return JSON.stringify(bytes.toString())
-}
 
 export const doubleJson = (value: number): string => (Number.isFinite(value) ? String(value) : `"${value}"`)
 

@@ -1,115 +1,117 @@
-/** Avro's binary encoding as JSON. avsc's decoder trusts the count of an array, which in a record of garbage can be 2^53. */
-import { bytesJson, decimalJson, doubleJson, isoTime, shortFloat, stringJson } from '../json-values.ts'
+/** An Avro record as JSON. */
+import { Cursor } from '../cursor.ts'
+import { bytesJson, decimalJson, doubleJson, shortFloat } from '../json-values.ts'
 import { checkRecordNesting } from '../limits.ts'
+import { timeText, timeTypeOf, uuidText } from './logical-types.ts'
 import { type AvroType, symbolsOf } from './types.ts'
+import { bytesReader, checkEnd, choiceAt, eachItem, lengthAt, scalars } from './wire.ts'
 
-/** Nulls and empty records take no bytes, so the length of a record does not bound their number. */
-const emptyValuesMax = 100_000
+type JsonReader = (cursor: Cursor, depth: number) => string
+
+/** Nulls and empty records take no bytes, so the length of a record alone does not bound the number of its values. */
+const valuesMaxOf = (bytes: Buffer) => 100_000 + 8 * bytes.length
+
+const readers = new WeakMap<AvroType, JsonReader>()
 
 export function decodeAvro(root: AvroType, bytes: Buffer): string {
-  let position = 0
-  let emptyValuesLeft = emptyValuesMax + bytes.length
-
-  function advance(length: number): number {
-    if (length < 0 || length > bytes.length - position) throw new Error('the record ends before its last value')
-    position += length
-    return position - length
-  }
-  const take = (length: number) => bytes.subarray(advance(length), position)
-  const sized = () => take(Number(integer(64)))
-
-  function integer(bits: number): bigint {
-    let zigzag = 0n
-    for (let shift = 0n; shift < bits; shift += 7n) {
-      const byte = bytes[advance(1)]!
-      zigzag |= BigInt(byte & 0x7f) << shift
-      if (byte < 0x80 && zigzag === BigInt.asUintN(bits, zigzag)) return (zigzag >> 1n) ^ -(zigzag & 1n)
-    }
-    throw new Error(`a number in the record has more than ${bits} bits`)
-  }
-
-  function blocks(item: () => string): string {
-    const items: string[] = []
-    for (let count = Number(integer(64)); count !== 0; count = Number(integer(64))) {
-      // A negative count is followed by the size of its block.
-      if (count < 0) integer(64)
-      if (Math.abs(count) > bytes.length + emptyValuesMax) throw new Error('a count in the record exceeds its size')
-      for (let left = Math.abs(count); left > 0; left--) items.push(item())
-    }
-    return items.join(',')
-  }
-
-  function value(type: AvroType, depth: number): string {
-    checkRecordNesting(depth)
-    const start = position
-    const json = read(type, depth + 1)
-    if (position === start && --emptyValuesLeft < 0) throw new Error('the record has too many empty values')
-    return json
-  }
-
-  function read(type: AvroType, depth: number): string {
-    switch (type.kind) {
-      case 'null':
-        return 'null'
-      case 'boolean':
-        return choose(['false', 'true'], bytes[advance(1)]!, type)
-      case 'int':
-      case 'long': {
-        const number = integer(type.kind === 'int' ? 32 : 64)
-        const time = timeOf(type, number)
-        return time === undefined ? String(number) : `"${time}"`
-      }
-      case 'float':
-        return doubleJson(shortFloat(bytes.readFloatLE(advance(4))))
-      case 'double':
-        return doubleJson(bytes.readDoubleLE(advance(8)))
-      case 'string':
-        return stringJson(sized())
-      case 'bytes':
-        return binaryJson(type, sized())
-      case 'fixed':
-        return binaryJson(type, take(type.attributes['size'] as number))
-      case 'enum':
-        return `"${choose(symbolsOf(type), integer(32), type)}"`
-      case 'union':
-        return read(choose(type.members, integer(32), type), depth)
-      case 'array':
-        return `[${blocks(() => value(type.members[0]!, depth))}]`
-      case 'map':
-        return `{${blocks(() => `${stringJson(sized())}:${value(type.members[0]!, depth)}`)}}`
-      default:
-        return `{${type.fields.map(field => `"${field.name}":${value(field.type, depth)}`)}}`
-    }
-  }
-
-  // Confluent's serializers write a value of the schema "bytes" without its length.
-  if (root.kind === 'bytes') return binaryJson(root, bytes)
-  const json = value(root, 0)
-  if (position < bytes.length) throw new Error(`the record has ${bytes.length - position} bytes after its last value`)
+  const cursor = new Cursor(bytes, valuesMaxOf(bytes))
+  const json = root.kind === 'bytes' ? binaryJson(root, bytesReader(root, true)(cursor)) : jsonReader(root)(cursor, 0)
+  checkEnd(cursor)
+  cursor.refuseMisfit()
   return json
 }
 
-function choose<T>(choices: readonly T[], index: number | bigint, { kind }: AvroType): T {
-  const chosen = choices[Number(index)]
-  if (chosen === undefined)
-    throw new Error(`the record has index ${index} where the ${kind} has ${choices.length} choices`)
-  return chosen
+export function jsonReader(type: AvroType): JsonReader {
+  if (!readers.has(type)) readers.set(type, compile(type))
+  return readers.get(type)!
 }
 
-function timeOf({ kind, attributes: { logicalType } }: AvroType, count: bigint): string | undefined {
-  if (typeof logicalType !== 'string') return undefined
-  if (logicalType === 'date' && kind === 'int') return isoTime(count * 86_400n, 0)?.slice(0, 10)
-  const [, what, unit] = /^(time|timestamp|local-timestamp)-(millis|micros|nanos)$/.exec(logicalType) ?? []
-  if (what === undefined || kind !== (logicalType === 'time-millis' ? 'int' : 'long')) return undefined
-  const time = isoTime(count, unit === 'millis' ? 3 : unit === 'micros' ? 6 : 9)
-  if (what === 'time') return time?.startsWith('1970-01-01') ? time.slice(11) : undefined
-  return time && (what === 'timestamp' ? `${time}Z` : time)
+function compile(type: AvroType): JsonReader {
+  const { kind } = type
+  switch (kind) {
+    case 'null':
+      return () => 'null'
+    case 'boolean':
+      return cursor => String(scalars.boolean(cursor))
+    case 'int':
+    case 'long':
+      return integer(type, scalars[kind])
+    case 'float':
+      return cursor => doubleJson(shortFloat(scalars.float(cursor)))
+    case 'double':
+      return cursor => doubleJson(scalars.double(cursor))
+    case 'string':
+      return string
+    case 'bytes':
+    case 'fixed': {
+      const read = bytesReader(type, false)
+      return cursor => {
+        const bytes = read(cursor)
+        return cursor.at > cursor.jsonEnd ? '' : binaryJson(type, bytes)
+      }
+    }
+    case 'enum':
+      return cursor => {
+        const symbol = choiceAt(cursor, symbolsOf(type))
+        cursor.countNamed(symbol)
+        return `"${symbol}"`
+      }
+    case 'union': {
+      const branches = type.members.map(jsonReader)
+      return (cursor, depth) => choiceAt(cursor, branches)(cursor, depth)
+    }
+    case 'array':
+    case 'map':
+      return collection(kind === 'map', jsonReader(type.members[0]!))
+    default:
+      return record(type)
+  }
+}
+
+const string = (cursor: Cursor) => cursor.stringJson(lengthAt(cursor))
+
+function integer({ kind, attributes }: AvroType, read: (cursor: Cursor) => number | bigint): JsonReader {
+  const timeType = timeTypeOf(kind, attributes['logicalType'])
+  return cursor => {
+    const number = read(cursor)
+    const time = timeType && timeText(timeType, number)
+    return time === undefined ? String(number) : `"${time}"`
+  }
+}
+
+function collection(isMap: boolean, read: JsonReader): JsonReader {
+  return (cursor, depth) => {
+    const items: string[] = []
+    eachItem(cursor, () => {
+      checkRecordNesting(depth + 1)
+      items.push(isMap ? `${string(cursor)}:${read(cursor, depth + 1)}` : read(cursor, depth + 1))
+    })
+    return isMap ? `{${items.join(',')}}` : `[${items.join(',')}]`
+  }
+}
+
+function record(type: AvroType): JsonReader {
+  // Compiled at the first value, because a record may contain itself.
+  let fields: { name: string; head: string; read: JsonReader }[] | undefined
+  return (cursor, depth) => {
+    fields ??= type.fields.map(({ name, type }, at) => ({
+      name,
+      head: `${at === 0 ? '' : ','}"${name}":`,
+      read: jsonReader(type),
+    }))
+    let json = '{'
+    for (const { name, head, read } of fields) {
+      checkRecordNesting(depth + 1)
+      cursor.countNamed(name)
+      json += head + read(cursor, depth + 1)
+    }
+    return `${json}}`
+  }
 }
 
 function binaryJson({ attributes: { logicalType, scale = 0, size } }: AvroType, bytes: Buffer): string {
   if (logicalType === 'decimal') return decimalJson(bytes, scale as number) ?? bytesJson(bytes)
-  if (logicalType === 'uuid' && size === 16)
-    return `"${bytes.toString('hex').replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')}"`
+  if (logicalType === 'uuid' && size === 16) return `"${uuidText(bytes)}"`
   if (logicalType !== 'duration' || size !== 12) return bytesJson(bytes)
   return JSON.stringify({
     months: bytes.readUInt32LE(0),

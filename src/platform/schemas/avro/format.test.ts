@@ -158,11 +158,11 @@ describe('an Avro record', () => {
   })
 
   it('that is malformed fails to decode, with the reason', () => {
-    assert.throws(() => decode(array('null'), 'feffffffffffff0f'), /count/)
-    assert.throws(() => decode(array('null'), 'feff07'.repeat(1000)), /too many empty values/)
+    assert.throws(() => decode(array('null'), 'feffffffffffff0f'), /more than 100064 values/)
+    assert.throws(() => decode(array('null'), 'feff07'.repeat(1000)), /more than 124000 values/)
     assert.throws(() => decode(order('Order'), ''), /nested deeper/)
     assert.throws(() => decode('string', 'feffffff0f'), /ends before/)
     assert.throws(() => decode('int', '0000'), /after its last value/)
-    assert.throws(() => decode(['null', 'int'], '08'), /index 4/)
+    assert.throws(() => decode(['null', 'int'], '08'), /beyond the 2 choices/)
   })
 })

@@ -1,4 +1,5 @@
 /** The logical types that say what an Avro number means. Avro's rules of schema resolution ignore them. */
+import { isoTime } from '../json-values.ts'
 import type { AvroType } from './types.ts'
 
 /** Kafka Connect and Debezium mark their types with `connect.name`. */
@@ -14,6 +15,32 @@ const connectTypes = new Map([
 
 export const logicalTypeOf = ({ attributes }: AvroType): unknown =>
   attributes['logicalType'] ?? connectTypes.get(attributes['connect.name'] as string)
+
+export interface TimeType {
+  readonly what: string
+  /** Of a second. */
+  readonly digits: number
+}
+
+/** Undefined also for a logical type that does not suit its type, which Avro ignores. */
+export function timeTypeOf(kind: string, logical: unknown): TimeType | undefined {
+  if (typeof logical !== 'string') return undefined
+  if (logical === 'date' && kind === 'int') return { what: 'date', digits: 0 }
+  const [, what, unit] = /^(time|timestamp|local-timestamp)-(millis|micros|nanos)$/.exec(logical) ?? []
+  if (what === undefined || kind !== (logical === 'time-millis' ? 'int' : 'long')) return undefined
+  return { what, digits: unit === 'millis' ? 3 : unit === 'micros' ? 6 : 9 }
+}
+
+/** In ISO 8601. Undefined for a time that is not within a day, or within the years 0 to 9999. */
+export function timeText({ what, digits }: TimeType, count: number | bigint): string | undefined {
+  if (what === 'date') return isoTime(BigInt(count) * 86_400n, 0)?.slice(0, 10)
+  const time = isoTime(BigInt(count), digits)
+  if (what === 'time') return time?.startsWith('1970-01-01') ? time.slice(11) : undefined
+  return time && (what === 'timestamp' ? `${time}Z` : time)
+}
+
+export const uuidText = (bytes: Buffer): string =>
+  bytes.toString('hex').replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
 
 /**
  * Why the reader would take the writer's number for another value, or null. Only a newer reader is refused for fewer

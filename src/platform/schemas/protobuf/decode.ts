@@ -1,41 +1,50 @@
 /** A Protobuf record as JSON. */
-import protobufjs from 'protobufjs'
-import { bytesJson, decimalJson, doubleJson, isoTime, scaled, shortFloat, stringJson } from '../json-values.ts'
-import { checkRecordNesting, nestingMax } from '../limits.ts'
-import { type Field, type File, type LinkedFile, packageOf, type Scope, type Symbols } from './descriptor.ts'
-import { isPlaceholder, withoutEntries } from './indexes.ts'
-import type { Value } from './literals.ts'
+import { Cursor, type Read } from '../cursor.ts'
+import { bytesJson, decimalJson, doubleJson, isoTime, scaled, shortFloat } from '../json-values.ts'
+import { checkRecordNesting } from '../limits.ts'
+import type { Field, File, LinkedFile, Symbols } from './descriptor.ts'
+import { messageIn } from './message-in.ts'
 import { featureIn, isMapEntry, printOptions } from './options.ts'
-import { enumNameOf, isMessage, isUnknown, readFields, zeroOf } from './wire.ts'
+import {
+  fieldsReader,
+  gatherer,
+  isMessage,
+  lengthAt,
+  restOf,
+  type Slot,
+  type Span,
+  scalarOf,
+  scalars,
+  zeroOf,
+} from './wire.ts'
 
-/** The tag of field 1. A smaller first byte can only be a count of message indexes. */
-const tagMin = 8
+type JsonReader = (cursor: Cursor, spans: readonly Span[], depth: number) => string
+
+interface JsonSlot extends Slot {
+  readonly head: string
+  /** Whether the field appears although the record leaves it out. */
+  readonly isImplied: boolean
+  json(cursor: Cursor, gathered: unknown, depth: number): string
+}
 
 /** Well-known types that stand for the value of their one field. */
 const wrappers = /^\.google\.protobuf\.(?:(?:Double|Float|U?Int32|U?Int64|Bool|String|Bytes|List|)Value|Struct)$/
 
+const readers = new WeakMap<Symbols, Map<string, JsonReader>>()
+
 export function decodeProtobuf(schema: LinkedFile, bytes: Buffer): string {
-  try {
-    const { typeName, body } = messageIn(schema, bytes)
-    return messageJson(schema.symbols, typeName, body, 0)
-  } catch (error) {
-    throw /^index out of range/.test((error as Error).message)
-      ? new Error('the record ends before its last value')
-      : error
-  }
+  const { typeName, body } = messageIn(schema, bytes)
+  const cursor = new Cursor(body)
+  const json = jsonReader(schema.symbols, typeName)(cursor, [restOf(cursor)], 0)
+  cursor.refuseMisfit()
+  return json
 }
 
-/** The message that a record's indexes name, and the bytes after them. */
-export function messageIn(schema: LinkedFile, bytes: Buffer): { typeName: string; body: Buffer } {
-  const reader = protobufjs.Reader.create(bytes)
-  const indexes = bytes.length > 0 ? indexesIn(reader) : [-1]
-  const named = new Set([true, false].flatMap(countsEntries => messageAt(schema, indexes, countsEntries) ?? []))
-  const body = bytes.subarray(reader.pos)
-  if (named.size > 0) return { typeName: meantOf(schema.symbols, [...named], body), body }
-  // kafkajs's client writes no indexes.
-  const first = (bytes[0] ?? tagMin) >= tagMin && messageAt(schema, [0], true)
-  if (first) return { typeName: first, body: bytes }
-  throw new Error("the record's message indexes name no message of the schema")
+export function jsonReader(symbols: Symbols, typeName: string): JsonReader {
+  if (!readers.has(symbols)) readers.set(symbols, new Map())
+  const known = readers.get(symbols)!
+  if (!known.has(typeName)) known.set(typeName, wellKnown(symbols, typeName, messageReader(symbols, typeName)))
+  return known.get(typeName)!
 }
 
 /** Whether a writer leaves the field out when it is zero. */
@@ -46,105 +55,150 @@ export function hasImplicitZero(symbols: Symbols, file: File, field: Field): boo
   return featureIn(options, 'field_presence') === 'IMPLICIT'
 }
 
-/** Bytes that are no indexes give -1. */
-function indexesIn(reader: protobufjs.Reader): number[] {
-  try {
-    const count = reader.sint32()
-    // No indexes stand for the first message.
-    if (count <= 0) return [count]
-    return count > nestingMax ? [-1] : Array.from({ length: count }, () => reader.sint32())
-  } catch {
-    return [-1]
-  }
-}
-
-function messageAt(
-  { file, symbols, wrapped = file }: LinkedFile,
-  indexes: readonly number[],
-  countsEntries: boolean,
-): string | undefined {
-  let scope: Scope = wrapped
-  let path = packageOf(wrapped)
-  for (const index of indexes) {
-    const message = (
-      countsEntries || scope === wrapped ? scope.messages : withoutEntries(symbols, path, scope.messages)
-    )[index]
-    if (message === undefined || isPlaceholder(message)) return undefined
-    scope = message
-    path += `.${message.name}`
-  }
-  return isMapEntry(symbols, path) ? undefined : path
-}
-
-/** Where the schema does not tell how its producers count, only the record's fields can. */
-function meantOf(symbols: Symbols, names: readonly string[], bytes: Buffer): string {
-  const fits = (name: string) => {
-    try {
-      return ![...readFields(symbols, name, bytes).keys()].some(isUnknown)
-    } catch {
-      return false
-    }
-  }
-  const fitting = names.length > 1 ? names.filter(fits) : names
-  if (fitting.length === 1) return fitting[0]!
-  const choice = names.map(name => name.slice(1)).join(' or ')
-  throw new Error(`the record is a ${choice}, depending on whether its producer counts map fields as messages`)
-}
-
-export function messageJson(symbols: Symbols, typeName: string, bytes: Buffer, depth: number): string {
-  checkRecordNesting(depth)
-  const { message, file } = symbols.messages.get(typeName)!
-  const found = readFields(symbols, typeName, bytes)
-  const known = wellKnownJson(
-    typeName,
-    message.field.map(field => found.get(field)?.[0]),
+/** The names of an enum by number. Of two names for a number, the first counts. */
+export const enumNamesOf = (symbols: Symbols, { typeName }: Field): ReadonlyMap<number, string> =>
+  new Map(
+    symbols.enums
+      .get(typeName!)!
+      .value.toReversed()
+      .map(({ number, name }) => [number, name]),
   )
-  if (known !== undefined) return known
-  const members: [name: string, json: string][] = []
-  for (const field of new Set([...message.field, ...found.keys()])) {
+
+function slotsReader(symbols: Symbols, typeName: string) {
+  const slotOf = (field: Field) => jsonSlot(symbols, typeName, field)
+  const declared = symbols.messages.get(typeName)!.message.field.map(slotOf)
+  return fieldsReader(declared, { extensions: symbols.extended.get(typeName), slotOf })
+}
+
+function messageReader(symbols: Symbols, typeName: string): JsonReader {
+  const read = slotsReader(symbols, typeName)
+  const isWrapper = wrappers.test(typeName)
+  return (cursor, spans, depth) => {
+    checkRecordNesting(depth)
+    const { slots, values } = read(cursor, spans)
+    let members = ''
+    let last = ''
+    let count = 0
+    for (let index = 0; index < slots.length; index++) {
+      const { field, head, isImplied, json } = slots[index]!
+      if (values[index] === undefined && !isImplied) continue
+      cursor.countNamed(field.name)
+      last = json(cursor, values[index], depth + 1)
+      members += (count++ === 0 ? head.slice(1) : head) + last
+    }
+    return isWrapper && count === 1 ? last : `{${members}}`
+  }
+}
+
+function jsonSlot(symbols: Symbols, typeName: string, field: Field): JsonSlot {
+  const { file, fields } = symbols.messages.get(typeName)!
+  const isRepeated = field.label === 'repeated'
+  const read = isMessage(field) ? null : scalarReader(symbols, field)
+  return {
+    field,
+    gather: gatherer(field, read, `${typeName.slice(1)}.${field.name}`),
+    head: `,"${field.name}":`,
     // A writer also leaves out an empty list.
-    if (found.has(field) || field.label === 'repeated' || hasImplicitZero(symbols, file, field))
-      members.push([field.name, fieldJson(symbols, field, found.get(field), depth + 1)])
+    isImplied: fields.has(field.number) && (isRepeated || hasImplicitZero(symbols, file, field)),
+    json: read === null ? messagesJson(symbols, field) : scalarsJson(isRepeated, read),
   }
-  if (wrappers.test(typeName) && members.length === 1) return members[0]![1]
-  return `{${members.map(([name, json]) => `"${name}":${json}`)}}`
 }
 
-function fieldJson(symbols: Symbols, field: Field, values: Value[] | undefined, depth: number): string {
-  if (field.label !== 'repeated') return valueJson(symbols, field, values?.[0] ?? zeroOf(field), depth)
-  if (!isMapEntry(symbols, field.typeName))
-    return `[${(values ?? []).map(value => valueJson(symbols, field, value, depth))}]`
-  checkRecordNesting(depth)
-  const { fields } = symbols.messages.get(field.typeName!)!
-  const entries = new Map<string, string>()
-  for (const bytes of values ?? []) {
-    const entry = readFields(symbols, field.typeName!, bytes as Buffer)
-    const [key, value] = [fields.get(1)!, fields.get(2)!].map(each =>
-      fieldJson(symbols, each, entry.get(each), depth + 1),
-    )
-    entries.set(key!.startsWith('"') ? key! : JSON.stringify(key), value!)
+function scalarsJson(isRepeated: boolean, read: Read<string>): JsonSlot['json'] {
+  if (isRepeated) return (_cursor, items = []) => `[${(items as string[]).join(',')}]`
+  const zero = zeroOf(read)
+  return (_cursor, json = zero) => json as string
+}
+
+function messagesJson(symbols: Symbols, { label, typeName }: Field): JsonSlot['json'] {
+  if (label === 'repeated' && isMapEntry(symbols, typeName)) return mapJson(symbols, typeName!)
+  // Compiled at the first value, because a message may contain itself.
+  let read: JsonReader | undefined
+  return (cursor, gathered = [], depth) => {
+    read ??= jsonReader(symbols, typeName!)
+    const spans = gathered as Span[]
+    if (label !== 'repeated') return read(cursor, spans, depth)
+    return `[${spans.map(span => read!(cursor, [span], depth)).join(',')}]`
   }
-  return `{${[...entries].map(entry => entry.join(':'))}}`
 }
 
-function valueJson(symbols: Symbols, field: Field, value: Value, depth: number): string {
-  if (isMessage(field)) return messageJson(symbols, field.typeName!, value as Buffer, depth)
-  if (Buffer.isBuffer(value)) return field.type === 'string' ? stringJson(value) : bytesJson(value)
-  if (typeof value === 'number') return doubleJson(field.type === 'float' ? shortFloat(value) : value)
-  if (field.typeName === '.google.protobuf.NullValue') return 'null'
-  const name = enumNameOf(symbols, field, value)
-  return name === undefined ? String(value) : `"${name}"`
+function mapJson(symbols: Symbols, entryName: string): JsonSlot['json'] {
+  const keyAt = symbols.messages.get(entryName)!.message.field.findIndex(({ number }) => number === 1)
+  let read: ReturnType<typeof slotsReader> | undefined
+  return (cursor, spans = [], depth) => {
+    checkRecordNesting(depth)
+    read ??= slotsReader(symbols, entryName)
+    const entries = new Map<string, string>()
+    for (const span of spans as Span[]) {
+      const { slots, values } = read(cursor, [span])
+      const key = slots[keyAt]!.json(cursor, values[keyAt], depth + 1)
+      const value = slots[1 - keyAt]!.json(cursor, values[1 - keyAt], depth + 1)
+      cursor.count(2)
+      entries.set(key.startsWith('"') ? key : JSON.stringify(key), value)
+    }
+    return `{${[...entries].map(entry => entry.join(':'))}}`
+  }
 }
 
-function wellKnownJson(
-  typeName: string,
-  [first = 0n, second = 0n, third = 0n]: (Value | undefined)[],
-): string | undefined {
-  if (typeName === '.confluent.type.Decimal' && Buffer.isBuffer(first)) return decimalJson(first, Number(third))
-  const isDuration = typeName === '.google.protobuf.Duration'
-  if (!isDuration && typeName !== '.google.protobuf.Timestamp') return undefined
-  if (typeof first !== 'bigint' || typeof second !== 'bigint') return undefined
-  const nanos = first * 10n ** 9n + second
-  const time = isDuration ? scaled(nanos, 9) : isoTime(nanos, 9)
-  return time && `"${time.replace(/\.?(?:000)+$/, '')}${isDuration ? 's' : 'Z'}"`
+function scalarReader(symbols: Symbols, field: Field): Read<string> {
+  const read = scalars[scalarOf(field)]!
+  switch (field.type) {
+    case 'string':
+      return cursor => cursor.stringJson(lengthAt(cursor))
+    case 'bytes':
+      return cursor => bytesJson(read(cursor) as Buffer)
+    case 'float':
+      return cursor => doubleJson(shortFloat(read(cursor) as number))
+    case 'double':
+      return cursor => doubleJson(read(cursor) as number)
+    case 'enum': {
+      const names = enumNamesOf(symbols, field)
+      return cursor => {
+        const number = read(cursor) as number
+        if (field.typeName === '.google.protobuf.NullValue') return 'null'
+        const name = names.get(number)
+        if (name === undefined) return String(number)
+        cursor.count(name.length >> 4)
+        return `"${name}"`
+      }
+    }
+    default:
+      return cursor => String(read(cursor))
+  }
 }
+
+/** Gives a well-known type its readable form. Also checks its fields, because a schema may redefine these names. */
+function wellKnown(symbols: Symbols, typeName: string, plain: JsonReader): JsonReader {
+  const { field: fields } = symbols.messages.get(typeName)!.message
+  const form = readableForms.get(typeName)
+  if (form?.types !== scalarTypesOf(fields)) return plain
+  const read = fieldsReader(fields.map(field => ({ field, gather: gatherer(field, scalars[field.type]!, field.name) })))
+  return (cursor, spans, depth) => form.json(read(cursor, spans).values as never) ?? plain(cursor, spans, depth)
+}
+
+export const scalarTypesOf = (fields: readonly Field[]): string =>
+  fields.map(({ label, type }) => (label === 'repeated' ? 'list' : type)).join()
+
+type Time = readonly [seconds?: number | bigint, nanos?: number]
+type Decimal = readonly [unscaled?: Buffer, precision?: number, scale?: number]
+
+const nanosOf = ([seconds = 0, nanos = 0]: Time) => BigInt(seconds) * 10n ** 9n + BigInt(nanos)
+const timeJson = (text: string | undefined, unit: string) => text && `"${text.replace(/\.?(?:000)+$/, '')}${unit}"`
+
+const readableForms = new Map<string, { readonly types: string; json(values: never): string | undefined }>([
+  [
+    '.google.protobuf.Timestamp',
+    { types: 'int64,int32', json: (time: Time) => timeJson(isoTime(nanosOf(time), 9), 'Z') },
+  ],
+  [
+    '.google.protobuf.Duration',
+    { types: 'int64,int32', json: (time: Time) => timeJson(scaled(nanosOf(time), 9), 's') },
+  ],
+  [
+    '.confluent.type.Decimal',
+    {
+      types: 'bytes,uint32,int32',
+      json: ([unscaled, , scale = 0]: Decimal) => unscaled && decimalJson(unscaled, scale),
+    },
+  ],
+])

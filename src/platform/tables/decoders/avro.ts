@@ -1,35 +1,36 @@
 /** Avro records as the values of columns. */
-import { asError } from '../../../base/errors.ts'
-import { decodeAvro } from '../../schemas/avro/decode.ts'
-import { logicalTypeOf } from '../../schemas/avro/logical-types.ts'
+import { jsonReader } from '../../schemas/avro/decode.ts'
+import { logicalTypeOf, timeText, timeTypeOf, uuidText } from '../../schemas/avro/logical-types.ts'
 import { type AvroType, symbolsOf } from '../../schemas/avro/types.ts'
-import { decimalJson, isoTime } from '../../schemas/json-values.ts'
-import { checkRecordNesting } from '../../schemas/limits.ts'
+import { bytesReader, checkEnd, choiceAt, eachItem, lengthAt, scalars } from '../../schemas/avro/wire.ts'
+import type { Cursor } from '../../schemas/cursor.ts'
+import { decimalJson } from '../../schemas/json-values.ts'
 import { decimalType, type Scalar, signedOf } from '../parquet/values.ts'
 import { variableDecimal } from './conversions.ts'
-import { type Cursor, isInt32, not32Bits, recursive } from './cursor.ts'
-import { checkName, type Decoder, listOf, mapOf, onlyNull, scalar, sizeCheck, structOf, type Value } from './shapes.ts'
+import {
+  checkName,
+  type Decoder,
+  limits,
+  listOf,
+  mapOf,
+  onlyNull,
+  scalar,
+  sizeCheck,
+  structOf,
+  tooLongRecursive,
+  type Value,
+} from './shapes.ts'
 import { clampedDays, clampedMicros, isoTimestamp, nanosecondsOf } from './times.ts'
 
 type Reader = Decoder<Cursor>
 
 const reader = (type: string, read: Reader['read']): Reader => ({ shape: scalar(type), read })
-const sized = (cursor: Cursor) => cursor.take(Number(cursor.zigzag()))
-
-const int = reader('int', cursor => {
-  const value = cursor.zigzag()
-  // No writer of this schema makes such an int, so the record has another schema.
-  return isInt32(value) ? Number(value) : fail(not32Bits)
-})
+const textAt = (cursor: Cursor) => cursor.text(cursor.take(lengthAt(cursor)))
 
 const primitives: Readonly<Record<string, Reader>> = {
   null: { shape: onlyNull, read: () => null },
-  boolean: reader('boolean', cursor => choose([false, true], cursor.bytes[cursor.skip(1)]!)),
-  int,
-  long: reader('long', cursor => cursor.zigzag()),
-  float: reader('float', cursor => cursor.bytes.readFloatLE(cursor.skip(4))),
-  double: reader('double', cursor => cursor.bytes.readDoubleLE(cursor.skip(8))),
-  string: reader('string', cursor => cursor.text(sized(cursor))),
+  string: reader('string', textAt),
+  ...Object.fromEntries(Object.entries(scalars).map(([type, read]) => [type, reader(type, read)])),
 }
 
 /** Debezium's infinities are near the ends of a long, in any unit. */
@@ -54,7 +55,7 @@ export function avroDecoder(root: AvroType): Reader {
         if (typed.length > 1) return union(type.members, type.members.map(inner))
         const members = type.members.map(member => compile(member, outer))
         const shape = members[type.members.indexOf(typed[0]!)]?.shape ?? onlyNull
-        return { shape, read: cursor => choose(members, cursor.zigzag()).read(cursor) }
+        return { shape, read: cursor => choiceAt(cursor, members).read(cursor) }
       }
       case 'array':
         return array(inner(type.members[0]!))
@@ -63,13 +64,11 @@ export function avroDecoder(root: AvroType): Reader {
       case 'enum': {
         const symbols = symbolsOf(type)
         symbols.forEach(checkName)
-        return reader('string', cursor => choose(symbols, cursor.zigzag()))
+        return reader('string', cursor => choiceAt(cursor, symbols))
       }
       case 'fixed':
-        return binary(type, cursor => cursor.take(type.attributes['size'] as number))
       case 'bytes':
-        // Confluent's serializers write a value of the schema "bytes" without its length.
-        return binary(type, type === root ? cursor => cursor.take(cursor.bytes.length) : sized)
+        return binary(type, bytesReader(type, type === root))
       default:
         return time(type) ?? primitives[type.kind]!
     }
@@ -80,10 +79,10 @@ export function avroDecoder(root: AvroType): Reader {
     shape,
     read(cursor) {
       // A topic with several event types may have their union as its schema.
-      cursor.typeName = (root.kind === 'union' ? choose(root.members, cursor.zigzag()) : root).name ?? null
+      cursor.typeName = (root.kind === 'union' ? choiceAt(cursor, root.members) : root).name ?? null
       cursor.at = 0
       const value = read(cursor)
-      if (cursor.at < cursor.bytes.length) throw new Error('the record has bytes after its last value')
+      checkEnd(cursor)
       return value
     },
   }
@@ -111,11 +110,12 @@ function union(types: readonly AvroType[], members: readonly Reader[]): Reader {
     aliases: aliases.map(simple),
     shape: members[at]!.shape,
   }))
+  const indexes = [...members.keys()]
   return {
     shape: structOf(fields),
     read(cursor) {
-      const index = Number(cursor.zigzag())
-      const value = choose(members, index).read(cursor)
+      const index = choiceAt(cursor, indexes)
+      const value = members[index]!.read(cursor)
       cursor.count(1 + (index >> 3))
       return value === null ? null : Array.from({ length: index + 1 }, (_, at) => (at === index ? value : null))
     },
@@ -137,7 +137,7 @@ const map = ({ shape, read }: Reader): Reader => ({
     const entries = new Map<Scalar, Value>()
     let fits = true
     eachItem(cursor, () => {
-      const key = cursor.text(sized(cursor))?.toString()
+      const key = textAt(cursor)?.toString()
       const value = read(cursor)
       if (key === undefined) fits = false
       else if (entries.has(key)) cursor.hasMore = true
@@ -147,57 +147,34 @@ const map = ({ shape, read }: Reader): Reader => ({
   },
 })
 
-function eachItem(cursor: Cursor, read: () => void): void {
-  for (let count = Number(cursor.zigzag()); count !== 0; count = Number(cursor.zigzag())) {
-    // A negative count is followed by the size of its block.
-    if (count < 0) cursor.zigzag()
-    cursor.count(Math.abs(count))
-    for (let left = Math.abs(count); left > 0; left--) read()
-  }
-}
-
-function choose<T>(choices: readonly T[], index: number | bigint): T {
-  return choices[Number(index)] ?? fail(`an index is beyond the ${choices.length} choices of its type`)
-}
-
-function fail(message: string): never {
-  throw new Error(message)
-}
-
-/** Avro ignores a logical type that does not suit its type, and so do this function and the next. */
 function time(avroType: AvroType): Reader | undefined {
   const { kind, attributes } = avroType
   if (kind === 'string' && attributes['connect.name'] === 'io.debezium.time.ZonedTimestamp')
     return { ...primitives['string']!, shape: isoTimestamp }
-  const logical = logicalTypeOf(avroType)
-  if (typeof logical !== 'string') return undefined
-  if (logical === 'date' && kind === 'int')
-    return reader('date', cursor => clampedDays(int.read(cursor) as number, cursor))
-  const [, what, unit] = /^(time|timestamp|local-timestamp)-(millis|micros|nanos)$/.exec(logical) ?? []
-  if (what === undefined || kind !== (logical === 'time-millis' ? 'int' : 'long')) return undefined
+  const timeType = timeTypeOf(kind, logicalTypeOf(avroType))
+  if (timeType === undefined) return undefined
+  const { what, digits } = timeType
+  if (what === 'date') return reader('date', cursor => clampedDays(scalars.int(cursor), cursor))
   // Spark cannot read a table that has a column of Iceberg's type `time`.
-  if (what === 'time') {
-    return reader('string', cursor => {
-      const text = isoTime(BigInt(cursor.zigzag()), unit === 'millis' ? 3 : unit === 'micros' ? 6 : 9)
-      return text?.startsWith('1970-01-01') ? text.slice(11) : cursor.misfit('a time is not within a day')
-    })
-  }
+  if (what === 'time')
+    return reader(
+      'string',
+      cursor => timeText(timeType, scalars.long(cursor)) ?? cursor.misfit('a time is not within a day'),
+    )
   const type = what === 'timestamp' ? 'timestamptz' : 'timestamp'
-  if (unit === 'nanos') return { shape: nanosecondsOf(type), read: cursor => BigInt(cursor.zigzag()) }
+  if (digits === 9) return { shape: nanosecondsOf(type), read: cursor => BigInt(scalars.long(cursor)) }
   return reader(type, cursor => {
-    const value = cursor.zigzag()
+    const value = scalars.long(cursor)
     const isInfinite = typeof value === 'bigint' && (value > infiniteMin || value < -infiniteMin)
-    const micros = unit === 'micros' || isInfinite ? value : cursor.int64(BigInt(value) * 1000n)
+    const micros = digits === 6 || isInfinite ? value : cursor.int64(BigInt(value) * 1000n)
     return micros === null ? null : clampedMicros(micros, cursor)
   })
 }
 
+/** Avro ignores a logical type that does not suit its type, and so does this function. */
 function binary({ attributes }: AvroType, bytesAt: (cursor: Cursor) => Buffer): Reader {
   const { logicalType, size, precision, scale = 0 } = attributes as Record<string, number> & { logicalType?: string }
-  if (logicalType === 'uuid' && size === 16) {
-    const dashed = (hex: string) => hex.replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
-    return reader('string', cursor => dashed(bytesAt(cursor).toString('hex')))
-  }
+  if (logicalType === 'uuid' && size === 16) return reader('string', cursor => uuidText(bytesAt(cursor)))
   if (logicalType === 'duration' && size === 12) {
     const shape = structOf(['months', 'days', 'milliseconds'].map(name => ({ name, shape: scalar('long') })))
     return { shape, read: cursor => [0, 1, 2].map(() => cursor.bytes.readUInt32LE(cursor.skip(4))) }
@@ -216,30 +193,7 @@ function binary({ attributes }: AvroType, bytesAt: (cursor: Cursor) => Buffer): 
 }
 
 function jsonAt(cursor: Cursor, type: AvroType): string | null {
-  const start = cursor.at
-  skip(cursor, type, 0)
-  try {
-    return decodeAvro(type, recursive(cursor.bytes.subarray(start, cursor.at)))
-  } catch (error) {
-    return cursor.misfit(asError(error).message)
-  }
-}
-
-function skip(cursor: Cursor, type: AvroType, depth: number): void {
-  checkRecordNesting(depth)
-  const { kind, members } = type
-  if (kind === 'union') skip(cursor, choose(members, cursor.zigzag()), depth)
-  else if (kind === 'enum') cursor.countNamed(choose(symbolsOf(type), cursor.zigzag()))
-  else if (kind === 'fixed') cursor.skip(type.attributes['size'] as number)
-  else if (kind === 'bytes') sized(cursor)
-  else if (kind === 'array' || kind === 'map') {
-    eachItem(cursor, () => {
-      if (kind === 'map') sized(cursor)
-      skip(cursor, members[0]!, depth + 1)
-    })
-  } else primitives[kind]?.read(cursor)
-  for (const field of type.fields) {
-    cursor.countNamed(field.name)
-    skip(cursor, field.type, depth + 1)
-  }
+  cursor.jsonEnd = cursor.at + limits.recursiveBytes
+  const json = cursor.fitting(() => jsonReader(type)(cursor, 0))
+  return cursor.at > cursor.jsonEnd ? cursor.misfit(tooLongRecursive) : json
 }

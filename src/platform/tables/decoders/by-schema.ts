@@ -4,11 +4,11 @@ import { getHeapStatistics } from 'node:v8'
 import { asError } from '../../../base/errors.ts'
 import type { SchemaSource } from '../../../io/schemas.ts'
 import { avro } from '../../schemas/avro/format.ts'
+import { Cursor, type Shapes } from '../../schemas/cursor.ts'
 import { jsonSchema } from '../../schemas/json/format.ts'
-import { messageIn } from '../../schemas/protobuf/decode.ts'
 import { protobuf } from '../../schemas/protobuf/format.ts'
+import { messageIn } from '../../schemas/protobuf/message-in.ts'
 import { avroDecoder } from './avro.ts'
-import { Cursor, type Shapes } from './cursor.ts'
 import { jsonDecoder } from './json.ts'
 import { protobufDecoder } from './protobuf.ts'
 import { type Decoder, limits, type RowFindings, type Shape, type Value } from './shapes.ts'
@@ -43,11 +43,11 @@ export const decodeAgain = ({ decoder }: Decoded, bytes: Buffer, unrefinedOf: Un
 
 function decodeBy(source: SchemaSource | Parsed, bytes: Buffer, unrefinedOf?: UnrefinedOf): Decoded | string {
   if (bytes.length > limits.recordBytes) return `the record has more than ${limits.recordBytes >> 20} MiB`
-  const cursor = new Cursor(bytes)
+  const cursor = new Cursor(bytes, limits.recordValues)
   try {
     const [decoder, body] = (typeof source === 'function' ? source : cached(source))(bytes)
     if (typeof decoder === 'string') return decoder
-    cursor.bytes = body
+    cursor.reset(body)
     cursor.unrefined = unrefinedOf?.(decoder)
     const value = decoder.read(cursor)
     const { hasMore, typeName, firstMisfit } = cursor
@@ -56,7 +56,7 @@ function decodeBy(source: SchemaSource | Parsed, bytes: Buffer, unrefinedOf?: Un
   } catch (error) {
     return inField(cursor.path, asError(error).message)
   } finally {
-    cursor.bytes = noBytes
+    cursor.reset(noBytes)
     Cursor.kept = cursor
   }
 }

@@ -1,5 +1,5 @@
 /** Reads the tokens of JSON from bytes that are UTF-8. */
-import type { Cursor } from './cursor.ts'
+import type { Cursor } from '../../schemas/cursor.ts'
 
 export type Start = 'object' | 'array' | 'string' | 'boolean' | 'null' | 'number' | 'end'
 

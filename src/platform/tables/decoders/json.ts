@@ -1,9 +1,9 @@
 /** JSON records as the values of columns. `JSON.parse` would round numbers, and has no limit on what it builds. */
 import { isUtf8 } from 'node:buffer'
+import { type Cursor, notUtf8 } from '../../schemas/cursor.ts'
 import { kinds, type Rule } from '../../schemas/json/rules.ts'
 import { checkRecordNesting } from '../../schemas/limits.ts'
 import type { Scalar } from '../parquet/values.ts'
-import { type Cursor, notUtf8 } from './cursor.ts'
 import { isDateTime, isOnlyRefined, type KnownKinds, kindsOf, partsOf, type Step } from './json-kinds.ts'
 import {
   acceptBytes,

@@ -1,15 +1,25 @@
 /** Protobuf messages as the values of columns. */
-import { checkRecordNesting } from '../../schemas/limits.ts'
-import { hasImplicitZero, messageJson } from '../../schemas/protobuf/decode.ts'
+import type { Cursor, Read } from '../../schemas/cursor.ts'
+import { enumNamesOf, hasImplicitZero, jsonReader, scalarTypesOf } from '../../schemas/protobuf/decode.ts'
 import type { Field, Symbols } from '../../schemas/protobuf/descriptor.ts'
 import { isMapEntry } from '../../schemas/protobuf/options.ts'
-import { isMessage } from '../../schemas/protobuf/wire.ts'
+import {
+  fieldsReader,
+  gatherer,
+  isMessage,
+  restOf,
+  type Slot,
+  type Span,
+  scalarOf,
+  scalars,
+  zeroOf,
+} from '../../schemas/protobuf/wire.ts'
 import { decimalType, type Scalar } from '../parquet/values.ts'
 import { decimalText } from './conversions.ts'
-import { Cursor, isInt32, not32Bits, recursive } from './cursor.ts'
 import {
   checkName,
   type Decoder,
+  limits,
   listOf,
   Misfit,
   mapOf,
@@ -17,93 +27,67 @@ import {
   scalar,
   sizeCheck,
   structOf,
+  tooLongRecursive,
   type Value,
 } from './shapes.ts'
 import { nanosecondsOf } from './times.ts'
 
-type Reader = Decoder<Cursor>
-type Wired = Reader & { readonly wireType: number }
+interface MessageDecoder<T = Value> {
+  readonly shape: Shape
+  read(cursor: Cursor, spans: readonly Span[]): T
+}
 
-const [varint, fixed64, delimited, groupStart, groupEnd, fixed32] = [0, 1, 2, 3, 4, 5]
-const wired = (wireType: number, type: string, read: Reader['read']): Wired => ({ wireType, shape: scalar(type), read })
-const sized = (cursor: Cursor) => cursor.take(Number(cursor.varint()))
+interface Column extends Slot {
+  readonly shape: Shape
+  complete(cursor: Cursor, gathered: unknown): Value
+}
+
 const unsigned64 = decimalType(20, 0)
 
-function signed(cursor: Cursor): number | bigint {
-  const value = cursor.varint()
-  return typeof value === 'bigint' ? BigInt.asIntN(64, value) : value
-}
-
-const int32 = (cursor: Cursor, value: number | bigint) => (isInt32(value) ? Number(value) : cursor.misfit(not32Bits))
-
-/** Some libraries write a negative number with 32 bits. */
-function signed32(cursor: Cursor): number | null {
-  const value = signed(cursor)
-  return typeof value === 'number' && value < 2 ** 32 ? value | 0 : int32(cursor, value)
-}
-
-function unsigned32(cursor: Cursor): number | null {
-  const value = signed32(cursor)
-  return value === null ? null : value >>> 0
-}
-
-const scalars: Readonly<Record<string, Wired>> = {
-  bool: wired(varint, 'boolean', cursor => cursor.varint() > 0),
-  int32: wired(varint, 'int', signed32),
-  sint32: wired(varint, 'int', cursor => int32(cursor, cursor.zigzag())),
-  uint32: wired(varint, 'long', unsigned32),
-  int64: wired(varint, 'long', signed),
-  sint64: wired(varint, 'long', cursor => cursor.zigzag()),
-  uint64: wired(varint, unsigned64, cursor => cursor.varint()),
-  sfixed32: wired(fixed32, 'int', cursor => cursor.bytes.readInt32LE(cursor.skip(4))),
-  fixed32: wired(fixed32, 'long', cursor => cursor.bytes.readUInt32LE(cursor.skip(4))),
-  float: wired(fixed32, 'float', cursor => cursor.bytes.readFloatLE(cursor.skip(4))),
-  sfixed64: wired(fixed64, 'long', cursor => cursor.bytes.readBigInt64LE(cursor.skip(8))),
-  fixed64: wired(fixed64, unsigned64, cursor => cursor.bytes.readBigUInt64LE(cursor.skip(8))),
-  double: wired(fixed64, 'double', cursor => cursor.bytes.readDoubleLE(cursor.skip(8))),
-  string: wired(delimited, 'string', cursor => cursor.text(sized(cursor))),
-  bytes: wired(delimited, 'binary', sized),
+const columnTypes: Readonly<Record<string, string>> = {
+  bool: 'boolean',
+  int32: 'int',
+  sint32: 'int',
+  sfixed32: 'int',
+  uint32: 'long',
+  fixed32: 'long',
+  int64: 'long',
+  sint64: 'long',
+  sfixed64: 'long',
+  uint64: unsigned64,
+  fixed64: unsigned64,
+  float: 'float',
+  double: 'double',
+  string: 'string',
+  enum: 'string',
+  bytes: 'binary',
 }
 
 const wrappers = /^\.google\.protobuf\.(?:Double|Float|U?Int32|U?Int64|Bool|String|Bytes)Value$/
 const jsonValues = /^\.google\.protobuf\.(?:Struct|Value|ListValue)$/
 
-/** A field of a message. The reader of a message takes all of its cursor's bytes. */
-interface Slot {
-  readonly at: number
-  readonly field: Field
-  readonly item: Reader | Wired
-  readonly shape: Shape
-  /** The value of a field that the record leaves out. */
-  readonly absent: Value
-}
-
-export function protobufDecoder(symbols: Symbols, rootName: string): Reader {
+export function protobufDecoder(symbols: Symbols, rootName: string): Decoder<Cursor> {
   const check = sizeCheck()
 
-  function compile(typeName: string, outer: readonly string[]): Reader {
-    if (outer.includes(typeName) || jsonValues.test(typeName))
-      return { shape: scalar('string'), read: cursor => jsonAt(cursor, symbols, typeName) }
+  function compile(typeName: string, outer: readonly string[]): MessageDecoder {
+    if (outer.includes(typeName) || jsonValues.test(typeName)) return asJson(symbols, typeName)
     const { message, file } = symbols.messages.get(typeName)!
     const isEntry = isMapEntry(symbols, typeName)
-    const slots = message.field.map((field, at): Slot => {
-      const isRepeated = field.label === 'repeated'
-      const isMap = isMapEntry(symbols, field.typeName)
-      const within = [...outer, typeName, ...(isRepeated && !isMap ? [''] : [])]
+    const columns = message.field.map(field => {
+      const isList = field.label === 'repeated' && !isMapEntry(symbols, field.typeName)
+      const within = [...outer, typeName, ...(isList ? [''] : [])]
       check(within.length)
-      const item = isMessage(field) ? compile(field.typeName!, within) : (scalars[field.type] ?? enumOf(symbols, field))
-      const hasZero = isEntry || hasImplicitZero(symbols, file, field)
-      const absent = hasZero && 'wireType' in item ? item.read(new Cursor(Buffer.alloc(8))) : null
-      return { at, field, item, shape: isRepeated && !isMap ? listOf(item.shape) : item.shape, absent }
+      if (isMessage(field)) return messageColumn(field, isList, compile(field.typeName!, within))
+      return scalarColumn(field, isEntry || hasImplicitZero(symbols, file, field), scalarReader(symbols, field))
     })
-    const read = messageReader(slots)
-    if (isEntry) return { shape: mapOf(slots[0]!.shape, slots[1]!.shape), read }
-    const fields = slots.map(({ field: { name, number }, shape }) => ({
+    const read = columnsReader(columns)
+    if (isEntry) return { shape: mapOf(columns[0]!.shape, columns[1]!.shape), read }
+    const fields = columns.map(({ field: { name, number }, shape }) => ({
       name,
       number: `${typeName.slice(1)}#${number}`,
       shape,
     }))
-    return wellKnown(typeName, slots, read) ?? { shape: structOf(fields), read }
+    return wellKnown(typeName, columns, read) ?? { shape: structOf(fields), read }
   }
 
   const { shape, read } = compile(rootName, [])
@@ -112,20 +96,91 @@ export function protobufDecoder(symbols: Symbols, rootName: string): Reader {
     shape,
     read(cursor) {
       cursor.typeName = typeName
-      return read(cursor)
+      return read(cursor, [restOf(cursor)])
     },
   }
 }
 
-/** Returns the reader of a well-known type. Also checks its fields, because a schema may redefine these names. */
-function wellKnown(typeName: string, slots: readonly Slot[], read: (cursor: Cursor) => Value[]): Reader | undefined {
-  const types = slots.map(({ field }) => (field.label === 'repeated' ? 'list' : field.type)).join()
-  if (wrappers.test(typeName) && slots.length === 1) return { shape: slots[0]!.shape, read: cursor => read(cursor)[0] }
+function asJson(symbols: Symbols, typeName: string): MessageDecoder {
+  return {
+    shape: scalar('string'),
+    read(cursor, spans) {
+      if (spans.reduce((sum, { start, end }) => sum + end - start, 0) > limits.recursiveBytes)
+        throw new Error(tooLongRecursive)
+      return cursor.fitting(() => jsonReader(symbols, typeName)(cursor, spans, 0))
+    },
+  }
+}
+
+function scalarReader(symbols: Symbols, field: Field): Read<Value> {
+  const read = scalars[scalarOf(field)]!
+  if (field.type === 'string') return cursor => cursor.text(read(cursor) as Buffer)
+  if (field.type !== 'enum') return cursor => cursor.fitting(read)
+  for (const { name } of symbols.enums.get(field.typeName!)!.value) checkName(name)
+  const names = enumNamesOf(symbols, field)
+  return cursor => {
+    const number = cursor.fitting(read) as number | null
+    return number === null ? null : (names.get(number) ?? String(number))
+  }
+}
+
+function scalarColumn(field: Field, hasZero: boolean, read: Read<Value>): Column {
+  const shape = scalar(columnTypes[field.type]!)
+  const isList = field.label === 'repeated'
+  const absent = isList ? [] : hasZero ? zeroOf(read) : null
+  return {
+    field,
+    gather: namedGatherer(field, read),
+    shape: isList ? listOf(shape) : shape,
+    complete: (_cursor, gathered = absent) => gathered as Value,
+  }
+}
+
+function messageColumn(field: Field, isList: boolean, { shape, read }: MessageDecoder): Column {
+  const valueIn = (cursor: Cursor, spans: readonly Span[]): Value => {
+    if (field.label !== 'repeated') return spans.length === 0 ? null : read(cursor, spans)
+    const items = spans.map(span => read(cursor, [span]))
+    if (isList) return items
+    const entries = items as [Scalar | null, Value][]
+    if (entries.some(([key]) => key === null)) return null
+    return new Map(entries.map(([key, value]) => [Buffer.isBuffer(key) ? key.toString() : key!, value]))
+  }
+  return {
+    field,
+    gather: namedGatherer(field, null),
+    shape: isList ? listOf(shape) : shape,
+    complete: (cursor, spans = []) => cursor.field(field.name, () => valueIn(cursor, spans as Span[])),
+  }
+}
+
+function namedGatherer(field: Field, read: Read<Value> | null): Slot['gather'] {
+  const gather = gatherer(field, read, 'the record')
+  return (cursor, wireType, earlier) => cursor.field(field.name, () => gather(cursor, wireType, earlier))
+}
+
+function columnsReader(columns: readonly Column[]): MessageDecoder<Value[]>['read'] {
+  const read = fieldsReader(columns)
+  return (cursor, spans) => {
+    cursor.count(columns.length)
+    const { values } = read(cursor, spans)
+    return columns.map(({ complete }, index) => complete(cursor, values[index]))
+  }
+}
+
+/** Returns the decoder of a well-known type. Also checks its fields, because a schema may redefine these names. */
+function wellKnown(
+  typeName: string,
+  columns: readonly Column[],
+  read: MessageDecoder<Value[]>['read'],
+): MessageDecoder | undefined {
+  const types = scalarTypesOf(columns.map(({ field }) => field))
+  if (wrappers.test(typeName) && columns.length === 1)
+    return { shape: columns[0]!.shape, read: (cursor, spans) => read(cursor, spans)[0] }
   if (typeName === '.google.protobuf.Timestamp' && types === 'int64,int32') {
     return {
       shape: nanosecondsOf('timestamptz'),
-      read(cursor) {
-        const parts = wholeAt(cursor, read) as (number | null)[] | null
+      read(cursor, spans) {
+        const parts = cursor.fitting(() => read(cursor, spans)) as (number | null)[] | null
         if (parts === null) return null
         const total = BigInt(parts[0] ?? 0) * 10n ** 9n + BigInt(parts[1] ?? 0)
         return cursor.int64(total / 1000n - 1n) === null || cursor.int64(total / 1000n) === null ? null : total
@@ -135,150 +190,10 @@ function wellKnown(typeName: string, slots: readonly Slot[], read: (cursor: Curs
   if (typeName !== '.confluent.type.Decimal' || types !== 'bytes,uint32,int32') return undefined
   return {
     shape: scalar('string'),
-    read(cursor) {
-      const parts = wholeAt(cursor, read) as [Buffer, number, number] | null
+    read(cursor, spans) {
+      const parts = cursor.fitting(() => read(cursor, spans)) as [Buffer, number, number] | null
       const text = parts && decimalText(parts[0], parts[2])
       return text instanceof Misfit ? cursor.misfit(text.why) : text
     },
-  }
-}
-
-/** Reads a message that becomes one value. Returns null if any of its fields does not fit. */
-function wholeAt<T>(cursor: Cursor, read: (cursor: Cursor) => T): T | null {
-  const { misfits } = cursor
-  const value = read(cursor)
-  return cursor.misfits === misfits ? value : null
-}
-
-function enumOf(symbols: Symbols, { typeName }: Field): Wired {
-  const { value: values } = symbols.enums.get(typeName!)!
-  for (const { name } of values) checkName(name)
-  // Of two names for a number, the first counts.
-  const names = new Map(values.toReversed().map(({ number, name }) => [number, name]))
-  return wired(varint, 'string', cursor => {
-    const number = signed32(cursor)
-    return number === null ? null : (names.get(number) ?? String(number))
-  })
-}
-
-function messageReader(slots: readonly Slot[]): (cursor: Cursor) => Value[] {
-  const byNumber = new Map(slots.map(slot => [slot.field.number, slot]))
-  return cursor => {
-    cursor.count(slots.length)
-    const values: Value[] = slots.map(() => undefined)
-    const chosen: Slot[] = []
-    while (cursor.at < cursor.bytes.length) {
-      const tag = tagAt(cursor)
-      const slot = byNumber.get(tag >>> 3)
-      if (slot === undefined) {
-        cursor.hasMore = true
-        bytesOf(cursor, tag & 7)
-        continue
-      }
-      const { oneofIndex, name } = slot.field
-      if (oneofIndex !== undefined && chosen[oneofIndex] !== slot) {
-        if (chosen[oneofIndex]) values[chosen[oneofIndex].at] = undefined
-        chosen[oneofIndex] = slot
-      }
-      values[slot.at] = cursor.field(name, () => gather(cursor, slot, tag & 7, values[slot.at]))
-    }
-    return slots.map(slot => cursor.field(slot.field.name, () => complete(cursor, slot, values[slot.at])))
-  }
-}
-
-/** Adds an occurrence of a field to the earlier ones. Messages stay undecoded, because their occurrences may merge. */
-function gather(cursor: Cursor, { field, item }: Slot, wireType: number, earlier: Value): Value {
-  const isScalar = 'wireType' in item
-  if (isScalar && wireType === item.wireType && field.label !== 'repeated') return item.read(cursor)
-  const items = (earlier ?? []) as Value[]
-  const add = (value: Value) => {
-    cursor.count(1)
-    items.push(value)
-  }
-  if (isScalar && wireType === item.wireType) add(item.read(cursor))
-  else if (!isScalar && (wireType === delimited || wireType === groupStart)) add(bytesOf(cursor, wireType))
-  else if (wireType === delimited && field.label === 'repeated') {
-    within(cursor, sized(cursor), () => {
-      while (cursor.at < cursor.bytes.length) add(item.read(cursor))
-    })
-  } else throw new Error(`the record has wire type ${wireType}, which no ${field.type} has`)
-  return items
-}
-
-function complete(cursor: Cursor, { field, item, shape, absent }: Slot, gathered: Value): Value {
-  const isRepeated = field.label === 'repeated'
-  if ('wireType' in item) return gathered !== undefined ? gathered : isRepeated ? [] : absent
-  const parts = (gathered ?? []) as Buffer[]
-  const decode = (bytes: Buffer) => within(cursor, bytes, item.read)
-  if (!isRepeated) return parts.length === 0 ? null : decode(parts.length === 1 ? parts[0]! : Buffer.concat(parts))
-  if (shape.kind !== 'map') return parts.map(decode)
-  const entries = parts.map(decode) as [Scalar | null, Value][]
-  if (entries.some(([key]) => key === null)) return null
-  return new Map(entries.map(([key, value]) => [Buffer.isBuffer(key) ? key.toString() : key!, value]))
-}
-
-function within<T>(cursor: Cursor, part: Buffer, read: (cursor: Cursor) => T): T {
-  const { bytes, at } = cursor
-  cursor.bytes = part
-  cursor.at = 0
-  const result = read(cursor)
-  cursor.bytes = bytes
-  cursor.at = at
-  return result
-}
-
-function tagAt(cursor: Cursor): number {
-  const tag = cursor.varint()
-  if (tag < 8 || tag >= 2 ** 32) throw new Error('the record has an invalid tag')
-  return Number(tag)
-}
-
-/** The bytes of a value of any type. */
-function bytesOf(cursor: Cursor, wireType: number, depth = 0): Buffer {
-  const start = cursor.at
-  if (wireType === delimited) return sized(cursor)
-  if (wireType === fixed32 || wireType === fixed64) return cursor.take(wireType === fixed32 ? 4 : 8)
-  if (wireType === varint) {
-    cursor.varint()
-    return cursor.bytes.subarray(start, cursor.at)
-  }
-  if (wireType !== groupStart) throw new Error('the record has an invalid tag')
-  checkRecordNesting(depth)
-  for (;;) {
-    const end = cursor.at
-    const inner = tagAt(cursor) & 7
-    if (inner === groupEnd) return cursor.bytes.subarray(start, end)
-    bytesOf(cursor, inner, depth + 1)
-  }
-}
-
-function jsonAt(cursor: Cursor, symbols: Symbols, typeName: string): string | null {
-  const bytes = recursive(cursor.bytes)
-  const fits = wholeAt(cursor, () => countValues(cursor, symbols, typeName, 0)) !== null
-  return fits ? messageJson(symbols, typeName, bytes, 0) : null
-}
-
-/** Counts the values of a message that becomes JSON, and checks them as typed columns would. */
-function countValues(cursor: Cursor, symbols: Symbols, typeName: string, depth: number): void {
-  checkRecordNesting(depth)
-  const { message, fields } = symbols.messages.get(typeName)!
-  for (const { name, oneofIndex } of message.field) if (oneofIndex === undefined) cursor.countNamed(name)
-  while (cursor.at < cursor.bytes.length) {
-    const tag = tagAt(cursor)
-    const field = fields.get(tag >>> 3) ?? symbols.extended.get(typeName)?.get(tag >>> 3)
-    const bytes = bytesOf(cursor, tag & 7)
-    cursor.countNamed(field?.name ?? '')
-    if (field === undefined) cursor.hasMore = true
-    if (field?.type === 'string') cursor.text(bytes)
-    if (field === undefined || field.type === 'string' || field.type === 'bytes') continue
-    if (isMessage(field)) within(cursor, bytes, () => countValues(cursor, symbols, field.typeName!, depth + 1))
-    else {
-      // Each byte of a packed list may be a value.
-      if ((tag & 7) === delimited) cursor.count(bytes.length)
-      const { read } = scalars[field.type] ?? scalars['int32']!
-      within(cursor, bytes, () => {
-        while (cursor.at < bytes.length) read(cursor)
-      })
-    }
   }
 }

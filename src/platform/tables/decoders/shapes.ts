@@ -139,4 +139,6 @@ export function sizeCheck(): (depth: number) => void {
   }
 }
 
+export const tooLongRecursive = `a value of a recursive type has more than ${limits.recursiveBytes >> 20} MiB`
+
 export const tooWide = () => new Error(`the table would have more than ${limits.columns} columns`)

@@ -1,8 +1,8 @@
-/** A position in the bytes of one key or value, and how many more values they may become. */
+/** A position in the bytes of one key or value, and how many more values they may become. Records and tables share it. */
 import { isUtf8 } from 'node:buffer'
-import { limits, type Shape, type Value } from './shapes.ts'
 
-export type Shapes = Pick<ReadonlySet<Shape>, 'has'>
+export type Read<T> = (cursor: Cursor) => T
+export type Shapes = Pick<ReadonlySet<object>, 'has'>
 
 export class Cursor {
   /**
@@ -12,6 +12,10 @@ export class Cursor {
   static kept: Cursor | null = null
   bytes: Buffer
   at = 0
+  /** Where the value that is being read ends at the latest. */
+  end: number
+  /** Strings and bytes beyond it become no JSON, for a reader that drops so long a text anyway. */
+  jsonEnd = Number.POSITIVE_INFINITY
   /** Set if the record has something that the schema does not declare. The row then keeps the bytes too. */
   hasMore = false
   /** The full name of the Avro record or the Protobuf message, or the title of the JSON Schema. */
@@ -23,15 +27,26 @@ export class Cursor {
   misfits = 0
   /** The shapes whose columns have their `unrefined` form. */
   unrefined: Shapes | undefined
-  #valuesLeft: number = limits.recordValues
+  readonly #valuesMax: number
+  #values = 0
+  #latin1: string | null = null
 
-  constructor(bytes: Buffer) {
+  constructor(bytes: Buffer, valuesMax = Number.POSITIVE_INFINITY) {
     this.bytes = bytes
+    this.end = bytes.length
+    this.#valuesMax = valuesMax
+  }
+
+  reset(bytes: Buffer): void {
+    this.bytes = bytes
+    this.at = 0
+    this.end = bytes.length
+    this.#latin1 = null
   }
 
   count(values: number): void {
-    this.#valuesLeft -= values
-    if (this.#valuesLeft < 0) throw new Error(`the record has more than ${limits.recordValues} values`)
+    this.#values += values
+    if (this.#values > this.#valuesMax) throw new Error(`the record has more than ${this.#valuesMax} values`)
   }
 
   /** Counts a value that becomes JSON text. A long field or symbol name counts extra, because the text repeats it. */
@@ -41,7 +56,7 @@ export class Cursor {
 
   /** Returns where the bytes begin. */
   skip(length: number): number {
-    if (length < 0 || length > this.bytes.length - this.at) throw new Error('the record ends before its last value')
+    if (length < 0 || length > this.end - this.at) throw new Error('the record ends before its last value')
     this.at += length
     return this.at - length
   }
@@ -52,8 +67,10 @@ export class Cursor {
 
   /** Reads an unsigned varint. Returns a bigint only if it has more than 7 bytes (49 bits). */
   varint(): number | bigint {
-    let value = 0
-    for (let factor = 1; factor < 2 ** 49; factor *= 128) {
+    const first = this.bytes[this.skip(1)]!
+    if (first < 0x80) return first
+    let value = first & 0x7f
+    for (let factor = 128; factor < 2 ** 49; factor *= 128) {
       const byte = this.bytes[this.skip(1)]!
       value += (byte & 0x7f) * factor
       if (byte < 0x80) return value
@@ -70,6 +87,7 @@ export class Cursor {
   zigzag(): number | bigint {
     const value = this.varint()
     if (typeof value === 'bigint') return (value >> 1n) ^ -(value & 1n)
+    if (value < 2 ** 31) return (value >> 1) ^ -(value & 1)
     return value % 2 === 0 ? value / 2 : -(value + 1) / 2
   }
 
@@ -84,12 +102,38 @@ export class Cursor {
     return isUtf8(bytes) ? bytes : this.misfit(notUtf8)
   }
 
+  stringJson(length: number): string {
+    const start = this.skip(length)
+    const { bytes, at: end } = this
+    if (end > this.jsonEnd) return ''
+    if (isPlain(bytes, start, end)) {
+      // One call into Node serves all such strings of the record.
+      this.#latin1 ??= bytes.toString('latin1')
+      return `"${this.#latin1.slice(start, end)}"`
+    }
+    const text = bytes.toString('utf8', start, end)
+    if (text.includes('\ufffd')) this.text(bytes.subarray(start, end))
+    return JSON.stringify(text)
+  }
+
+  /** Returns null if any part of what `read` reads does not fit. */
+  fitting<T>(read: Read<T>): T | null {
+    const { misfits } = this
+    const value = read(this)
+    return this.misfits === misfits ? value : null
+  }
+
+  /** For a record that is shown as JSON, which has no place for a value that does not fit. */
+  refuseMisfit(): void {
+    if (this.firstMisfit !== null) throw new Error(this.firstMisfit.why)
+  }
+
   int64(value: bigint): bigint | null {
     return value === BigInt.asIntN(64, value) ? value : this.misfit('a value is out of the range of its column')
   }
 
   /** Reads a field, and notes its name if that fails or has the first misfit. */
-  field(name: string, read: (cursor: Cursor) => Value): Value {
+  field<T>(name: string, read: Read<T>): T {
     const earlier = this.firstMisfit
     try {
       const value = read(this)
@@ -106,8 +150,11 @@ export const notUtf8 = 'a string is not UTF-8'
 export const not32Bits = 'a number has more than 32 bits'
 export const isInt32 = (value: number | bigint): boolean => value >= -(2 ** 31) && value < 2 ** 31
 
-export function recursive(bytes: Buffer): Buffer {
-  if (bytes.length > limits.recursiveBytes)
-    throw new Error(`a value of a recursive type has more than ${limits.recursiveBytes >> 20} MiB`)
-  return bytes
+/** Whether the bytes are ASCII that JSON does not escape. */
+function isPlain(bytes: Buffer, start: number, end: number): boolean {
+  for (let at = start; at < end; at++) {
+    const byte = bytes[at]!
+    if (byte < 0x20 || byte > 0x7f || byte === 0x22 || byte === 0x5c) return false
+  }
+  return true
 }
