@@ -76,6 +76,19 @@ describe('tidelog produce', { concurrency: true }, () => {
     })
   }
 
+  it('reads a pipe ahead while it waits for a distant broker, and still stops at a line that is refused', async () => {
+    await using broker = await startBroker()
+    const cli = new Cli(broker.bootstrap)
+    await broker.createTopic('t', { configs: { 'max.message.bytes': 500_000 } })
+    const rule = broker.faults.always('Produce', { delayMs: 100 })
+    const lines = Array.from({ length: 4000 }, (_, at) => `${String(at).padEnd(999)}\n`).join('')
+    const { stderr } = await cli.run(['produce', 't'], `${lines}${'x'.repeat(600_000)}\n${lines}`)
+    assert.match(stderr, /\(MESSAGE_TOO_LARGE\).*; 4000 records acknowledged: t \[0\] offsets 0 to 3999, nothing after/)
+    assert.ok((await cli.text(['consume', 't'])) === lines)
+    // A request for each chunk of the pipe would make about 60.
+    assert.ok(rule.met < 40, `${rule.met} requests`)
+  })
+
   it('sends the acks that it is given as tidelog-cli, and with --acks 0 ends only after the last line has left', async () => {
     await using broker = await startBroker()
     const cli = new Cli(broker.bootstrap)

@@ -49,7 +49,7 @@ export async function* recordsOfLines(
         const record = recordOf(line)
         if (record?.timestampMs !== undefined && Date.now() - record.timestampMs > retentionMs)
           throw failureAt(line, expiredIn(name))
-        if (record !== null) records.push({ ...record, line })
+        if (record !== null) records.push(record)
       }
     } catch (error) {
       yield records
@@ -85,7 +85,8 @@ function textReader(flags: InputFlags): (line: Line) => Unplaced | null {
     const skipsBlanks = separator === null ? flags.schema !== undefined && !tombstones : !line.bytes.includes(separator)
     if (skipsBlanks && isBlank(line)) return null
     const parts = separator === null ? { key, value: line.bytes } : split(line, separator)
-    return { ...(tombstones ? withNulls(parts) : parts), headers }
+    const kept = tombstones ? withNulls(parts) : parts
+    return { key: kept.key, value: kept.value, headers, line }
   }
 }
 

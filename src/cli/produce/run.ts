@@ -1,11 +1,10 @@
 /**
  * `tidelog produce`: sends lines, or one value repeatedly, as records.
  *
- *     lines as they arrive → records → a batch (all that are available, bounded) → sent, acknowledged → the next …
+ *     lines as they arrive → records → a round (all that are available, bounded) → sent, acknowledged → the next …
  *
- * One batch is in flight at a time, so the lines of a partition keep their order. Lines that arrive meanwhile go into
- * the next batch. After a failure or Ctrl-C, the command sends nothing more and reports how many records were
- * acknowledged.
+ * Lines that arrive meanwhile go into the next round. After a failure or Ctrl-C, the command sends no further round, and
+ * reports how many records were acknowledged.
  */
 import { exitCodes } from '../../base/errors.ts'
 import { type ClusterConnection, type TopicFacts, withCluster } from '../client/connection.ts'
@@ -23,14 +22,8 @@ import { linesOf } from '../terminal/lines.ts'
 import type { BrokerFlags } from '../terminal/options.ts'
 import { note } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress.ts'
-import {
-  type InputFlags,
-  type RecordChunks,
-  recordsOfLines,
-  repeated,
-  type Unplaced,
-  withEncodedValues,
-} from './records.ts'
+import { type InputFlags, type RecordChunks, recordsOfLines, repeated, withEncodedValues } from './records.ts'
+import { roundsOf } from './rounds.ts'
 import { BatchSender, type SendSettings } from './sender.ts'
 import { ProducerStallWarning } from './stall-notice.ts'
 
@@ -38,13 +31,6 @@ interface ProduceFlags extends BrokerFlags, SendSettings, InputFlags {
   readonly message?: string
   readonly create?: boolean
 }
-
-/**
- * The size limit of a batch. It is below the brokers' default maximum, because all of its records may go to one
- * partition.
- */
-const batchBytesMax = 512 << 10
-const batchRecordsMax = 10_000
 
 export async function produce(name: string, files: readonly string[], flags: ProduceFlags): Promise<void> {
   refuseContradictions(files, flags)
@@ -75,7 +61,8 @@ export async function produce(name: string, files: readonly string[], flags: Pro
     const isTyped = flags.value === undefined && files.length === 0 && process.stdin.isTTY === true
     if (isTyped && flags.quiet !== true) note('each line is a record; Ctrl-D ends the input')
     try {
-      await sendAll(sender, records, { signal, flags, isTyped, heldUp })
+      const rounds = roundsOf(records, flags.partition === undefined ? partitions : 1)
+      await sendAll(sender, rounds, { signal, flags, isTyped, heldUp })
     } catch (error) {
       const { reason } = heldUp
       // What the cluster has said explains more than a connection that was lost afterwards.
@@ -153,7 +140,7 @@ interface Sending {
 
 async function sendAll(
   sender: BatchSender,
-  handfuls: RecordChunks,
+  rounds: RecordChunks,
   { signal, flags, isTyped, heldUp }: Sending,
 ): Promise<void> {
   using progress = new ProgressLine(flags.quiet !== true && !isTyped)
@@ -162,28 +149,9 @@ async function sendAll(
     progress.clear()
     note(sentence)
   }
-  for await (const handful of handfuls) {
-    for (const batch of cut(handful)) {
-      if (signal.aborted) return
-      await heldUp.during(sender.send(batch), tell)
-      progress.tell(() => `${sender.acknowledged} records acknowledged`)
-    }
+  for await (const round of rounds) {
+    if (signal.aborted) return
+    await heldUp.during(sender.send(round), tell)
+    progress.tell(() => `${sender.acknowledged} records acknowledged`)
   }
-}
-
-/** Splits the records into batches that are small enough for a broker to accept. */
-function* cut(records: readonly Unplaced[]): Generator<readonly Unplaced[]> {
-  let from = 0
-  let bytes = 0
-  for (const [i, record] of records.entries()) {
-    const ofHeaders = record.headers.reduce((sum, [name, value]) => sum + name.length + (value?.length ?? 0), 0)
-    const size = (record.key?.length ?? 0) + (record.value?.length ?? 0) + ofHeaders
-    if (i > from && (bytes + size > batchBytesMax || i - from >= batchRecordsMax)) {
-      yield records.slice(from, i)
-      from = i
-      bytes = 0
-    }
-    bytes += size
-  }
-  if (from < records.length) yield records.slice(from)
 }

@@ -1,5 +1,5 @@
 /**
- * Sends batches with the client's producer, and counts the acknowledged records. A partition stores nothing after its
+ * Sends rounds of records with the client's producer, and counts the acknowledged records. A partition stores nothing after its
  * first failed record. With acks=all the producer is idempotent, so a retry writes no duplicates.
  */
 import { exitCodes, type TidelogError } from '../../base/errors.ts'
@@ -32,7 +32,7 @@ export interface OutgoingRecord {
 }
 
 interface Retries {
-  /** Stops the retries of the current batch. An attempt in flight is still awaited. */
+  /** Stops the retries of the current round. Attempts in flight are still awaited. */
   readonly signal: AbortSignal
   readonly onRetry: (error: Error) => void
 }
@@ -51,12 +51,12 @@ export class BatchSender implements Disposable {
   readonly #partitions: number
   /** The first and last acknowledged offset of each partition. */
   readonly #offsets = new Map<number, { first: number; last: number }>()
-  /** Ends the retries of the current batch. */
+  /** Ends the retries of the current round. */
   #givenUp = new AbortController()
-  /** The partition of the records without a key. Each batch takes the next one. */
+  /** The partition of the records without a key. Each round takes the next one. */
   #keyless: number
   #deadlineMs = 0
-  /** Why the current batch is being retried. */
+  /** Why the current round is being retried. */
   #failure: KafkaError | null = null
   #acknowledged = 0
   /** The number of records that were sent but whose outcome is unknown. */
@@ -70,9 +70,9 @@ export class BatchSender implements Disposable {
   ): Promise<BatchSender> {
     // Every broker is a seed, so that a new leader is found while the brokers in `--brokers` are down.
     const seeds = [...cluster.addresses, ...(await cluster.nodes())]
-    // The caller limits each call, which should stay one request.
-    const limits = { bufferBytes: Number.MAX_SAFE_INTEGER, requestBytes: 4 << 20 }
-    const client = clusterAt(seeds, { acks: settings.acks === 'all' ? 'all' : 1, ...limits })
+    // The size of a round is limited already.
+    const bufferBytes = Number.MAX_SAFE_INTEGER
+    const client = clusterAt(seeds, { acks: settings.acks === 'all' ? 'all' : 1, bufferBytes })
     return new BatchSender(client, topic, settings, retries)
   }
 

@@ -13,7 +13,7 @@ export interface Destination {
   readonly mayCreate: boolean
   /**
    * For a caller that has one call open for each partition, and needs to know exactly how far it got. The first failure
-   * ends the call, only a batch that is too large is split, and a cancelled call awaits its one attempt in flight.
+   * ends the call, only a batch that is too large is split, and a cancelled call awaits its attempts in flight.
    */
   readonly isSerial?: boolean
 }

@@ -194,7 +194,7 @@ export class PartitionQueue {
     // A stored batch behind a failed one stays, because it takes a place among the five that the broker remembers.
     while (this.#batches[0]?.state.is === 'stored') {
       this.#release((this.#batches.shift() as Batch).entries)
-      this.#isKnown = this.#identity !== anonymous && !this.isEmpty && !batch.isSerial
+      this.#isKnown = this.#identity !== anonymous && !this.isEmpty
       this.failures.reset()
     }
     this.#land()
