@@ -145,7 +145,8 @@ export function jsonDecoderOf(source: SchemaSource): (bytes: Buffer) => JsonOrPr
   }
   return bytes => {
     try {
-      return bounded(format.decode(parsed, bytes))
+      // This also joins the text's many pieces, which the collector would otherwise copy until the job ends.
+      return bounded(format.decode(parsed, bytes)).toWellFormed()
     } catch (error) {
       return { problem: `the bytes do not fit the schema: ${messageOf(error)}` }
     }

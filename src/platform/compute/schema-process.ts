@@ -28,6 +28,8 @@ interface ProcessKind<Jobs> {
   /** The limit on elapsed time. Jobs are limited mainly by CPU time, because a container may have a tenth of a core. */
   readonly waitMsMax: number
   readonly idleMsMax: number
+  /** Of each half of V8's young generation, where memory is ample. A job's records should die there. */
+  readonly youngMibMax: number
 }
 
 const forSchemas: ProcessKind<SchemaWorkerJobs> = {
@@ -47,6 +49,7 @@ const forSchemas: ProcessKind<SchemaWorkerJobs> = {
   },
   waitMsMax: 20_000,
   idleMsMax: 30_000,
+  youngMibMax: 8,
 }
 
 const forTables: ProcessKind<TableJobs> = {
@@ -57,6 +60,7 @@ const forTables: ProcessKind<TableJobs> = {
   waitMsMax: 600_000,
   // Longer than the default time between commits.
   idleMsMax: 120_000,
+  youngMibMax: 2,
 }
 
 const waitingMax = 1000
@@ -119,13 +123,14 @@ class JobProcess<Jobs extends AnyJobs<Jobs>> {
   }
 
   async #start(): Promise<ChildProcess> {
-    const { worker, does, waitMsMax } = this.#kind
+    const { worker, does, waitMsMax, youngMibMax } = this.#kind
+    const youngMib = Math.min(youngMibMax, Math.max(this.#heapMibMax >> 5, 2))
     const ready = this.#nextEvent()
     // The broker's credentials and preloaded agents stay out, except where Yarn's loader finds the packages.
     const names = [...inheritedEnv, ...('pnp' in process.versions ? ['NODE_OPTIONS'] : [])]
     const file = join(import.meta.dirname, `${worker}.${import.meta.filename.endsWith('.ts') ? 'ts' : 'js'}`)
     const child = fork(file, [String(this.#heapMibMax), String(2 * waitMsMax)], {
-      execArgv: [`--max-old-space-size=${this.#heapMibMax}`, '--max-semi-space-size=2', '--v8-pool-size=1'],
+      execArgv: [`--max-old-space-size=${this.#heapMibMax}`, `--max-semi-space-size=${youngMib}`, '--v8-pool-size=1'],
       env: Object.fromEntries(names.map(name => [name, process.env[name]])),
       serialization: 'advanced',
       stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
