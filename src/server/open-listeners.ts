@@ -268,10 +268,10 @@ function serveRoutes(
     onFault: (error, path) => (isFatal(error) ? onFatal(asError(error)) : reportFault(backend, error, path)),
   })
   opened.defer(() => writes.close(graceMsMax))
-  const build = async ({ pace }: HttpServer, routes: RouteTable) => {
+  const build = async ({ pace, lookupPace }: HttpServer, routes: RouteTable) => {
     const [{ buildApp }, router] = await Promise.all([import('./http/app.ts'), routes.load()])
     const onFault = (error: unknown, path: string) => reportFault(backend, error, path)
-    return buildApp({ subject, router, loadRegistry, loadCatalog, waits, callers, pace, onFault })
+    return buildApp({ subject, router, loadRegistry, loadCatalog, waits, callers, pace, lookupPace, onFault })
   }
   http?.serve(() => build(http, routesFor(settings)), callers, writes)
   metrics?.serve(() => build(metrics, basicRoutes), callers)

@@ -100,8 +100,9 @@ describe('a broker with many connections that never authenticate', { skip: proce
     assert.equal((await ask(tidelog.httpPort, '/livez')).status, 200)
   })
 
-  it('responds to /livez over TLS while 300 connections never finish their handshake', async () => {
-    using _sockets = await Silent.open(closed.httpPort, 300)
+  it('responds to /livez over TLS while 2,600 connections never finish their handshake', async () => {
+    using _sockets = await Silent.open(closed.httpPort, 2_600)
+    await closed.logs(/too many TLS handshakes are in progress/)
     const status = new Promise((resolve, reject) => {
       const options = { port: closed.httpPort, host: '127.0.0.1', path: '/livez', rejectUnauthorized: false }
       get(options, response => resolve(response.resume().statusCode)).on('error', reject)

@@ -4,6 +4,7 @@
  * Two child processes work on schemas: one for the registry, and one for scans that decode records. A third writes tables.
  */
 
+import { hash } from 'node:crypto'
 import { TidelogError } from '../../base/errors.ts'
 import { memoryLimit } from '../../base/memory-budget.ts'
 import type { Rope } from '../../base/rope.ts'
@@ -25,6 +26,8 @@ export class CpuWorkerThreads implements Compute {
   readonly #search: WorkerThread
   readonly #clock: Clock
   #forSchemas: Readonly<Record<'registry' | 'scans', SchemaProcess>> | null = null
+  /** The registry's jobs that wait or run, by their input. */
+  readonly #sharedJobs = new Map<string, Promise<unknown>>()
   #forTables: TableProcess | null = null
   #isClosed = false
   #nextWork = 0
@@ -83,8 +86,16 @@ export class CpuWorkerThreads implements Compute {
     })
   }
 
-  readonly schemaWork: SchemaWork = async (user, name, job) =>
-    (await this.#schemaProcesses()).registry.do(user, name, job as never) as never
+  readonly schemaWork: SchemaWork = async (user, name, job) => {
+    const { registry } = await this.#schemaProcesses()
+    const run = () => registry.do(user, name, job as never)
+    if (name !== 'identify' && name !== 'convert') return run() as never
+    // All programs of a deploy bring the same schemas at once, and would overflow the parser's queue.
+    const key = hash('sha256', JSON.stringify([user, name, job]))
+    const running = this.#sharedJobs.get(key) ?? run().finally(() => this.#sharedJobs.delete(key))
+    this.#sharedJobs.set(key, running)
+    return running as never
+  }
 
   readonly tableWork: TableWork = async (name, job) => {
     const { TableProcess } = await import('./schema-process.ts')

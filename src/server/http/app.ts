@@ -15,7 +15,7 @@ import type { HttpAuthenticator } from './authenticator.ts'
 import { acceptsGzip, gzipText } from './gzip.ts'
 import { MetricsPage, partOfTenant } from './metrics-page.ts'
 import { HttpProblem, isCatalogPath, isRegistryPath, problem, problemStatus, responseTo } from './problem.ts'
-import type { RequestRateLimiter } from './rate-limiter.ts'
+import { isLookup, lookupBytes, type RequestRateLimiter } from './rate-limiter.ts'
 import { EncodedResponse, type ReadCall, StreamedResponse } from './route.ts'
 import type { FoundRead, Router } from './router.ts'
 import { ResponseStreams } from './streams.ts'
@@ -33,8 +33,9 @@ export interface AppOptions {
   /** Tracks long-polling requests, and aborts them when the node stops. */
   readonly waits: LongPolls
   readonly callers: HttpAuthenticator
-  /** The request rate limit, which is charged extra for large responses. */
+  /** The request rate limits, which are charged extra for large responses. */
   readonly pace: RequestRateLimiter
+  readonly lookupPace: RequestRateLimiter
   /** Called when a route throws an unexpected error. */
   readonly onFault: (error: unknown, path: string) => void
 }
@@ -50,6 +51,8 @@ const sentBytes = 4 * 1024 * 1024
 const searchedBytes = 1024 * 1024
 /** The limit on the total size of responses that clients have not read yet. */
 const unsentBytesMax = 64 << 20
+/** Each compression holds a third of a MiB. Beyond this many at once, responses go uncompressed. */
+const packingMax = 32
 
 export function buildApp(options: AppOptions): App {
   const reads = new HttpReadService(options)
@@ -61,6 +64,7 @@ class HttpReadService {
   readonly #metrics: MetricsPage
   readonly #streams = new ResponseStreams()
   readonly #unsent = new UnsentResponses()
+  #packing = 0
 
   constructor(options: AppOptions) {
     this.#options = options
@@ -177,9 +181,11 @@ class HttpReadService {
     more: OutgoingHttpHeaders = {},
   ): Promise<void> {
     const given = result instanceof EncodedResponse ? result : JSON.stringify(result)
-    const { contentType, bytes, isGzipped } =
-      typeof given === 'string' ? await packed(given, () => this.#mayGzip(response.req)) : given
-    this.#options.pace.charge(costOf(given))
+    const { pace, lookupPace } = this.#options
+    const size = typeof given === 'string' ? given.length : given.bytes.length
+    if (isLookup(response.req.url)) lookupPace.charge(Math.floor(size / lookupBytes))
+    else pace.charge(costOf(given))
+    const { contentType, bytes, isGzipped } = typeof given === 'string' ? await this.#packed(given, response.req) : given
     const headers = {
       ...more,
       'cache-control': 'no-store',
@@ -197,6 +203,18 @@ class HttpReadService {
         `${JSON.stringify(responseTo(response.req.url, busy).body)}\n`,
       )
     }
+  }
+
+  /**
+   * Encodes a JSON response body, with gzip if it is long and the client accepts that. It ends with a newline, for
+   * people at a terminal.
+   */
+  async #packed(json: string, request: IncomingMessage) {
+    const text = `${json}\n`
+    const isGzipped = text.length >= packedBytesMin && this.#packing < packingMax && this.#mayGzip(request)
+    if (!isGzipped) return { contentType: jsonType, bytes: text, isGzipped }
+    this.#packing++
+    return { contentType: jsonType, bytes: await gzipText(text).finally(() => this.#packing--), isGzipped }
   }
 }
 
@@ -286,16 +304,6 @@ const jsonType = 'application/json; charset=utf-8'
 
 /** Shorter responses are not compressed, since they fit into a packet or two. */
 const packedBytesMin = 2_048
-
-/**
- * Encodes a JSON response body, with gzip if it is long and the client accepts that. It ends with a newline, for people
- * at a terminal.
- */
-async function packed(json: string, mayGzip: () => boolean) {
-  const text = `${json}\n`
-  const isGzipped = text.length >= packedBytesMin && mayGzip()
-  return { contentType: jsonType, bytes: isGzipped ? await gzipText(text) : text, isGzipped }
-}
 
 class UnsentResponses {
   #bytes = 0

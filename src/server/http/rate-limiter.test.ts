@@ -50,6 +50,17 @@ describe('the rate limiter of HTTP requests', () => {
     assert.deepEqual(seen, ['large', 'next'])
   })
 
+  it('gives no turn to the requests of clients that have gone', async () => {
+    const { clock, pace, seen, enter } = paced()
+    pace.charge(2)
+    const unexpected = () => assert.fail('the client has gone')
+    for (let i = 0; i < 1_000; i++) pace.enter(unexpected, unexpected, '', () => true)
+    enter('a')
+    await clock.run(20)
+    assert.deepEqual(seen, ['a'])
+    assert.equal(clock.pendingTimers, 0)
+  })
+
   it('refuses a request that would wait too long', async () => {
     const { clock, pace, seen, enter } = paced()
     pace.charge(1_000)

@@ -7,6 +7,7 @@
  * connections whose requests wait in it.
  */
 import type { Clock, Timer } from '../../io/clock.ts'
+import { isCatalogPath, isRegistryPath } from './problem.ts'
 
 export interface RequestRateLimits {
   readonly perSecond: number
@@ -18,6 +19,7 @@ interface Waiting {
   readonly untilMs: number
   readonly go: () => void
   readonly refuse: () => void
+  readonly isGone: () => boolean
 }
 
 const tickMs = 20
@@ -39,15 +41,18 @@ export class RequestRateLimiter {
     this.#refilledAtMs = clock.monotonicMs()
   }
 
-  /** Calls `go` when the request may proceed, possibly at once, or `refuse` if it has waited too long. */
-  enter(go: () => void, refuse: () => void, from = ''): void {
+  /**
+   * Calls `go` when the request may proceed, possibly at once, or `refuse` if it has waited too long. Once
+   * `isGone` is true, it calls neither.
+   */
+  enter(go: () => void, refuse: () => void, from = '', isGone = () => false): void {
     const nowMs = this.#refill()
     if (this.#queues.size === 0 && this.#tokens >= 1) {
       this.#tokens--
       go()
       return
     }
-    const waiting = { untilMs: nowMs + this.#bounds.waitMsMax, go, refuse }
+    const waiting = { untilMs: nowMs + this.#bounds.waitMsMax, go, refuse, isGone }
     const queue = this.#queues.get(from)
     if (queue === undefined) this.#queues.set(from, [waiting])
     else queue.push(waiting)
@@ -70,7 +75,10 @@ export class RequestRateLimiter {
     return this.#clock.setTimer(tickMs, () => {
       this.#timer = null
       const nowMs = this.#refill()
-      for (const [from, queue] of this.#queues) {
+      for (const [from, all] of this.#queues) {
+        // Clients that give up and connect again would otherwise fill the queue, and use up the turns.
+        const queue = all.filter(({ isGone }) => !isGone())
+        this.#queues.set(from, queue)
         const late = queue.findIndex(({ untilMs }) => untilMs > nowMs)
         for (const { refuse } of queue.splice(0, late < 0 ? queue.length : late)) refuse()
         if (queue.length === 0) this.#queues.delete(from)
@@ -98,4 +106,28 @@ export class RequestRateLimiter {
     this.#refilledAtMs = nowMs
     return nowMs
   }
+}
+
+/**
+ * Lookups are the reads of the schema registry and of the Iceberg catalog. Programs send them as they start, thousands
+ * at once in a deploy, so they have a rate limit apart from that of the console and of monitoring.
+ */
+export const isLookup = (url: string | undefined): boolean => isRegistryPath(url) || isCatalogPath(url)
+
+/** A whole fleet fits into the wait, which ends before the listener's timeout for a stalled connection. */
+export const lookupRate = { perSecond: 2_000, burst: 200, waitMsMax: 20_000 }
+/** A response counts as one more lookup for each of these. */
+export const lookupBytes = 16 * 1024
+
+const oneSchema = /^\/+(?:schemas\/(?:ids|guids)\/[^/]+|subjects\/[^/]+\/versions(?:\/[^/]+)?)(?:\/schema)?\/?$/
+const oneSetting = /^\/+(?:config|mode|contexts|schemas\/types|iceberg\/v1\/config)(?:\/[^/]*)?$/
+const oneTable = /^\/+iceberg\/v1\/namespaces\/[^/]+\/tables\/[^/]+$/
+
+/**
+ * What a request costs, in lookups of one schema. A table is read from the object store, and any other request may go
+ * through all subjects or topics.
+ */
+export function lookupCost(path: string): number {
+  if (oneSchema.test(path) || oneSetting.test(path)) return 1
+  return oneTable.test(path) ? 4 : 20
 }

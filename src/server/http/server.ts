@@ -30,7 +30,7 @@ import { certificateOn, type HttpAuthenticator } from './authenticator.ts'
 import type { NodeReadiness } from './health.ts'
 import { type AllowedHosts, hostOf } from './hosts.ts'
 import { catalogIsReadOnly, HttpProblem, isCatalogPath, type Problem, problem } from './problem.ts'
-import { RequestRateLimiter } from './rate-limiter.ts'
+import { isLookup, lookupCost, lookupRate, RequestRateLimiter } from './rate-limiter.ts'
 import type { FoundRoute } from './route.ts'
 import { type RequestTarget, takeTarget } from './target.ts'
 import { asksForFrames, declineUpgrade, type FrameGate } from './upgrades.ts'
@@ -129,8 +129,9 @@ export class HttpServer {
   #writes: Writes | null = null
   readonly #webSockets: WebSocketUpgrader
   readonly #healthPace: RequestRateLimiter
-  /** The rate limiter for everything except health checks. Routes charge it extra for large responses. */
+  /** The rate limiter for everything except health checks and lookups. Routes charge both extra for large responses. */
   readonly pace: RequestRateLimiter
+  readonly lookupPace: RequestRateLimiter
   #servers: readonly Server[] = []
   /** Null until the users are loaded, or if the listener has no authentication. */
   #callers: HttpAuthenticator | null = null
@@ -139,11 +140,12 @@ export class HttpServer {
 
   private constructor(options: HttpOptions) {
     this.#options = options
-    this.#connections = new HttpConnections(options)
+    this.#connections = new HttpConnections(options, options.tls != null)
     this.#webSockets = new WebSocketUpgrader(options.log)
     this.#guard = new HttpWriteGuard(options.writePolicy ?? 'local', options.hosts, options.consoleMode)
     this.#healthPace = new RequestRateLimiter(bounds.health, options.clock)
     this.pace = new RequestRateLimiter(bounds.routes, options.clock)
+    this.lookupPace = new RequestRateLimiter(lookupRate, options.clock)
   }
 
   /** Throws `LISTEN` if the port cannot be bound. */
@@ -172,7 +174,7 @@ export class HttpServer {
     this.#writes = writes
   }
 
-  /** Exempts a connection from `connectionsMax`, so that it is not evicted for a new one. */
+  /** Exempts a connection from this listener's limits, so that it is not evicted for a new one. */
   admit(socket: Socket): void {
     this.#connections.admit(socket)
   }
@@ -203,6 +205,7 @@ export class HttpServer {
     timer.cancel()
     this.#healthPace.close()
     this.pace.close()
+    this.lookupPace.close()
   }
 
   #newServer(): Server {
@@ -276,14 +279,23 @@ export class HttpServer {
 
   #onRead(request: IncomingMessage, response: ServerResponse, asked: ReturnType<typeof takeTarget>): void {
     const isHealth = healthPaths.has(pathOf(request))
-    const pace = isHealth ? this.#healthPace : this.pace
+    const asksLookup = isLookup(request.url)
+    this.#connections.countAsReader(request, asksLookup, this.#callers?.areKnown)
+    const pace = isHealth ? this.#healthPace : asksLookup ? this.lookupPace : this.pace
     const go = () => {
-      // The client may have disconnected while the request was queued.
       if (request.socket.destroyed) return
+      if (asksLookup) pace.charge(lookupCost(pathOf(request)) - 1)
       if ('refusal' in asked) refuse(request, response, asked.refusal)
       else this.#respond(request, response, asked, isHealth)
     }
-    pace.enter(go, () => refuse(request, response, tooMany), request.socket.remoteAddress)
+    const { socket } = request
+    const refusal = asksLookup ? tooManyLookups : tooMany
+    pace.enter(
+      go,
+      () => refuse(request, response, refusal),
+      socket.remoteAddress,
+      () => socket.destroyed,
+    )
   }
 
   /**
@@ -296,6 +308,7 @@ export class HttpServer {
       this.#writes?.serve(request, response, write.found as FoundRoute)
       return
     }
+    this.#connections.countAsReader(request, false, this.#callers?.areKnown)
     const go = () => {
       const isOptions = request.method === 'OPTIONS' && refusal.code === 'METHOD_NOT_ALLOWED' && !hasBody(request)
       if (isOptions) response.writeHead(204, { allow: write.allow }).end()
@@ -543,6 +556,8 @@ const tooMany = problem(
   'too many requests are waiting',
   'send fewer requests; /metrics changes every two seconds',
 )
+
+const tooManyLookups = problem('TOO_MANY', 'too many requests are waiting', 'try again in a moment')
 
 const tooManyWebSockets = problem(
   'BUSY',

@@ -2,7 +2,9 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
+import { withinBudget } from '../../base/memory-budget.ts'
 import type { Clock } from '../../io/clock.ts'
+import { openFilesLimit } from '../../platform/open-files.ts'
 import { plainHost } from '../../platform/sockets/address.ts'
 import type { AuthenticationLog } from '../logging/authentication-log.ts'
 import type { RateLimitedLog } from '../logging/log.ts'
@@ -15,7 +17,13 @@ interface Options {
 }
 
 export const connectionBounds = {
+  /** Connections of the console, of monitoring and of health checks. */
   connectionsMax: 256,
+  /**
+   * Connections that have sent no request yet, or look up schemas or tables. Every program of a deploy opens one at the
+   * same time, and must not lose it before its response.
+   */
+  fleetMax: 2_500,
   /** A separate limit: WebSockets are long-lived, and must not use up the connections that health checks need. */
   webSocketsMax: 256,
   /**
@@ -25,16 +33,21 @@ export const connectionBounds = {
   inFlightMax: 4,
 }
 
+/** The approximate memory of a connection with one waiting request. */
+const connectionBytes = { plaintext: 8 * 1024, tls: 32 * 1024 }
+/** A request with more headers takes many times that memory. */
+const fleetHeadersMax = 50
+
 export class HttpConnections {
   readonly #options: Options
   readonly #sockets = new Set<Socket>()
-  /**
-   * Connections that count against `connectionsMax` (not WebSockets, producers or workers), least recently served
-   * first.
-   */
+  /** Connections that count against `connectionsMax`, least recently served first. */
   readonly #plain = new Set<Socket>()
+  /** Likewise for `fleetMax`. */
+  readonly #fleet = new Set<Socket>()
+  readonly #fleetMax: number
   /**
-   * Connections of producers and queue workers. They count against the Kafka port's limits instead of `connectionsMax`.
+   * Connections of producers and queue workers. They count against the Kafka port's limits instead.
    */
   readonly #admitted = new Set<Socket>()
   readonly #closeFrames = new WeakMap<Socket, () => void>()
@@ -43,10 +56,16 @@ export class HttpConnections {
   readonly #next = new WeakMap<Socket, () => void>()
   /** Connections in their TLS handshake, by client address and port. */
   readonly #greeting = new Map<string, Socket>()
-  readonly #unauthenticated = new UnauthenticatedConnections(connectionBounds.connectionsMax)
+  readonly #unauthenticated: UnauthenticatedConnections
 
-  constructor(options: Options) {
+  constructor(options: Options, isTls: boolean) {
     this.#options = options
+    const { fleetMax, connectionsMax } = connectionBounds
+    const bytes = isTls ? connectionBytes.tls : connectionBytes.plaintext
+    // Segment files need descriptors too.
+    const affordable = Math.min(withinBudget('ceiling', fleetMax * bytes) / bytes, openFilesLimit() / 4)
+    this.#fleetMax = Math.max(Math.floor(affordable), connectionsMax)
+    this.#unauthenticated = new UnauthenticatedConnections(this.#fleetMax)
   }
 
   get count(): number {
@@ -77,30 +96,43 @@ export class HttpConnections {
     this.#greeting.delete(clientOf(socket))
   }
 
-  /**
-   * At the connection limit, closes the least recently served connection. Idle connections must not lock out health
-   * checks.
-   */
   add(socket: Socket, hasUsers = false): void {
     // The event fires a second time for a connection whose upgrade offer was declined.
     if (this.#sockets.has(socket)) return
-    const [oldest] = this.#plain
-    if (oldest !== undefined && this.#plain.size >= connectionBounds.connectionsMax) {
+    this.#sockets.add(socket)
+    this.#enter(this.#fleet, socket, hasUsers)
+    socket.on('close', () => this.#forget(socket))
+  }
+
+  /** Counts a connection by its latest request that is rate limited. Only a single ordinary lookup is of the fleet. */
+  countAsReader({ socket, rawHeaders }: IncomingMessage, isLookup: boolean, hasUsers = false): void {
+    const isOfFleet = isLookup && this.#inFlight.get(socket) === 1 && rawHeaders.length <= 2 * fleetHeadersMax
+    if (this.#leave(socket)) this.#enter(isOfFleet ? this.#fleet : this.#plain, socket, hasUsers)
+  }
+
+  /** At the limit, closes the least recently served connection. Idle connections must not lock out health checks. */
+  #enter(pool: Set<Socket>, socket: Socket, hasUsers: boolean): void {
+    const countMax = pool === this.#fleet ? this.#fleetMax : connectionBounds.connectionsMax
+    const [oldest] = pool.size >= countMax ? pool : []
+    if (oldest !== undefined) {
       const { log, authenticationLog } = this.#options
-      const what = `closed a connection: the limit of ${connectionBounds.connectionsMax} connections is reached`
+      const what = `closed a connection: the limit of ${countMax} connections is reached`
       if (hasUsers) authenticationLog.closed(plainHost(oldest.remoteAddress ?? ''), what)
       else log.warn('too many', {}, what)
       oldest.destroy()
       this.#forget(oldest)
     }
-    this.#sockets.add(socket)
-    this.#plain.add(socket)
-    socket.on('close', () => this.#forget(socket))
+    pool.add(socket)
+  }
+
+  /** Returns whether the connection counted against one of this listener's two limits. */
+  #leave(socket: Socket): boolean {
+    return this.#plain.delete(socket) || this.#fleet.delete(socket)
   }
 
   #forget(socket: Socket): void {
     this.#sockets.delete(socket)
-    this.#plain.delete(socket)
+    this.#leave(socket)
     this.#admitted.delete(socket)
   }
 
@@ -119,6 +151,7 @@ export class HttpConnections {
     })
     response.on('finish', () => {
       if (this.#plain.delete(socket)) this.#plain.add(socket)
+      else if (this.#fleet.delete(socket)) this.#fleet.add(socket)
     })
     if (count > connectionBounds.inFlightMax) socket.destroy()
     return !socket.destroyed
@@ -131,16 +164,17 @@ export class HttpConnections {
   }
 
   admit(socket: Socket): void {
-    if (this.#plain.delete(socket)) this.#admitted.add(socket)
+    if (this.#leave(socket)) this.#admitted.add(socket)
   }
 
   countAsWebSocket(socket: Socket): void {
-    this.#plain.delete(socket)
+    this.#leave(socket)
     this.#admitted.delete(socket)
   }
 
   get isAtWebSocketLimit(): boolean {
-    return this.#sockets.size - this.#plain.size - this.#admitted.size >= connectionBounds.webSocketsMax
+    const others = this.#plain.size + this.#fleet.size + this.#admitted.size
+    return this.#sockets.size - others >= connectionBounds.webSocketsMax
   }
 
   /** Sets the function by which `closeIdle` closes a connection that carries frames. */

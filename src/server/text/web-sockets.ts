@@ -22,9 +22,7 @@ export const messageBytesLimit = 1024 * 1024
 const inFlightMax = 64
 const inFlightBytesMax = 1024 * 1024
 const unreadBytesMax = 1024 * 1024
-/**
- * The limit on unauthenticated WebSockets. The HTTP port allows 256 connections, and health checks need some of them.
- */
+/** The limit on unauthenticated WebSockets. The HTTP port allows 256, and authenticated clients need some of them. */
 const unauthenticatedMax = 64
 const goingAway = 1001
 const policyViolation = 1008
