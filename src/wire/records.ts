@@ -96,6 +96,36 @@ export function readRecords(header: BatchHeader, records: Rope): KafkaRecord[] {
 }
 
 /**
+ * Validates all records without decoding them, and returns the bytes that have the first `countMax` from the offset
+ * `next` on. `recordCount` is the number of records in those bytes.
+ */
+export function locateRecords(header: BatchHeader, records: Rope, next: number, countMax: number) {
+  const from = new WireReader(records)
+  const found = { start: 0, end: 0, recordCount: 0 }
+  for (let i = 0, first = 0, count = 0; i < header.recordCount; i++) {
+    const end = readEnd(from)
+    from.skip(attributesBytes)
+    from.varlongRounded()
+    const offset = readOffset(from, header)
+    skipNullable(from)
+    skipNullable(from)
+    skipHeaders(from)
+    if (from.position !== end) throw new ProtocolError('a record is not of the length that it states')
+    if (offset >= next && count < countMax) {
+      count++
+      next = offset + 1
+      found.end = end
+      found.recordCount = i + 1 - first
+    } else if (count === 0) {
+      first = i + 1
+      found.start = found.end = end
+    }
+  }
+  from.finish()
+  return found
+}
+
+/**
  * Decodes the next record. `headersMax` limits the headers of this one record, because the element limit of `from` may
  * be shared by many records.
  */

@@ -15,7 +15,7 @@ import {
   readBatchHeader,
   transactionalBit,
 } from '../../wire/record-batch.ts'
-import { type KafkaRecord, readRecords } from '../../wire/records.ts'
+import { type KafkaRecord, locateRecords, readRecords } from '../../wire/records.ts'
 
 export interface DecodeBounds {
   readonly recordsMax: number
@@ -55,7 +55,9 @@ export async function decodeRecords(
     const end = advance(header.baseOffset, header.lastOffsetDelta + 1)
     const isLeftOut = isHidden(header) || (header.attributes & controlBit) !== 0
     if (end <= next) continue
-    const decompressed = isLeftOut ? [] : await decodeBatch(header, body, compute)
+    // One more than is wanted shows whether the batch goes on.
+    const countMax = recordsMax - records.length + 1
+    const decompressed = isLeftOut ? [] : await decodeBatch(header, body, compute, next, countMax)
     if (typeof decompressed === 'string') return { records, next, damage: { why: decompressed, next: end } }
     for (const record of decompressed) {
       if (record.offset < next) continue
@@ -87,22 +89,26 @@ export function hiddenBy(aborted: readonly AbortedTransaction[]): (header: Batch
 }
 
 /**
- * Returns a batch's records, or the reason why they cannot be decoded. That is the producer's fault: the broker stores
- * batches without parsing them.
+ * Returns at most `countMax` of a batch's records from the offset `from` on, or the reason why the batch cannot be
+ * decoded. That is the producer's fault: the broker stores batches without parsing them.
  */
-async function decodeBatch(header: BatchHeader, body: Rope, compute: Compute): Promise<KafkaRecord[] | string> {
+async function decodeBatch(header: BatchHeader, body: Rope, compute: Compute, from: Offset, countMax: number): Promise<KafkaRecord[] | string> {
   const codec = codecOfBatch(header)
   if (codec === null) return 'the batch is compressed in an unknown way'
   try {
-    // Copy the bytes, because the log reuses its memory.
-    const plain =
-      codec === 'none' ? Buffer.concat(body.chunks) : await compute.decompress(codec, body, decompressedBytesMax)
-    return readRecords(header, ropeOf(plain))
+    const plain = codec === 'none' ? body : ropeOf(await compute.decompress(codec, body, decompressedBytesMax))
+    // Copy the bytes, because the log reuses its memory, and because a few records must not hold on to a whole batch.
+    if (header.baseOffset >= from && header.recordCount <= countMax)
+      return readRecords(header, plain === body ? copyOf(body) : plain)
+    const { start, end, recordCount } = locateRecords(header, plain, from, countMax)
+    return readRecords({ ...header, recordCount }, copyOf(new RopeCursor(plain).slice(start, end)))
   } catch (error) {
     if (error instanceof ProtocolError || isPermanentDecompressionError(error)) return error.message
     throw error
   }
 }
+
+const copyOf = ({ chunks }: Rope) => ropeOf(Buffer.concat(chunks))
 
 /** Approximate size of the records: only keys and values are counted. */
 function decompressedBytesOf(records: readonly KafkaRecord[]): number {

@@ -37,7 +37,7 @@ export class TextCursors {
   readonly #gateway: CursorGateway
   readonly #clock: Clock
   readonly #bounds: CursorBounds
-  readonly #readAhead: ReadAheadBudget
+  readonly readAhead: ReadAheadBudget
   /** The uncommitted positions of cursors whose coordinator term has ended. */
   readonly left: UncommittedPositions
   /** The cursors, least recently used first. */
@@ -48,7 +48,7 @@ export class TextCursors {
     this.#clock = clock
     this.left = new UncommittedPositions(clock)
     this.#bounds = { ...boundsDefault, ...bounds }
-    this.#readAhead = new ReadAheadBudget(withinBudget('gateway', this.#bounds.readAheadBytesMax))
+    this.readAhead = new ReadAheadBudget(withinBudget('gateway', this.#bounds.readAheadBytesMax))
   }
 
   get size(): number {
@@ -110,7 +110,7 @@ export class TextCursors {
 
   #newCursor(groupId: string, topic: string, topicId: TopicId, beginning: CursorTakeover | undefined): TopicCursor {
     if (this.#cursors.size >= this.#bounds.cursorsMax) this.#forgetOne()
-    const deps = { gateway: this.#gateway, clock: this.#clock, readAhead: this.#readAhead, groupId, topic, topicId }
+    const deps = { gateway: this.#gateway, clock: this.#clock, readAhead: this.readAhead, groupId, topic, topicId }
     return new TopicCursor({ ...deps, beginning })
   }
 

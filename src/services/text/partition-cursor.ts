@@ -22,7 +22,7 @@ import type { Clock, Timer } from '../../io/clock.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { OffsetBounds } from '../gateway/routing.ts'
-import type { AheadHolder, ReadAheadBudget } from './read-ahead.ts'
+import { type AheadHolder, bytesOf, type ReadAheadBudget, readAheadBounds } from './read-ahead.ts'
 
 /** The gateway methods that cursors use. */
 export type CursorGateway = Pick<
@@ -78,10 +78,6 @@ export interface CursorTakeover {
   readonly begun: () => void
 }
 
-const readBytesMax = 64 * 1024
-const readRecordsMax = 1000
-/** Estimated memory overhead of a record, in addition to its key and value. */
-const recordOverheadBytes = 200
 const retryMs = 1_000
 /** How often an unchanged offset is committed again within `offsets.retention.minutes`, at most. */
 const renewalsMax = 100
@@ -232,14 +228,7 @@ export class PartitionCursor implements AheadHolder {
       if (known !== null && (here !== null || known !== 'nothing')) return known
       const from = this.#position
       const { topic, readAhead } = this.#deps
-      const ask = {
-        topic,
-        partition: this.#partition,
-        from,
-        bytesMax: readBytesMax,
-        recordsMax: readRecordsMax,
-        isCommitted: true,
-      }
+      const ask = { topic, partition: this.#partition, from, ...readAheadBounds, isCommitted: true }
       if (!this.#isThere()) return { error: 'UNKNOWN_TOPIC_OR_PARTITION', message: 'the topic was deleted meanwhile' }
       const read = await this.#deps.gateway.read(ask)
       invariant(this.#position === from, 'one at a time looks ahead')
@@ -455,10 +444,4 @@ export class PartitionCursor implements AheadHolder {
     this.#isClosed = true
     this.dropAhead()
   }
-}
-
-function bytesOf(records: readonly KafkaRecord[]): number {
-  let bytes = 0
-  for (const { key, value } of records) bytes += (key?.length ?? 0) + (value?.length ?? 0) + recordOverheadBytes
-  return bytes
 }

@@ -10,7 +10,7 @@ const feature = newFeature('Lasting segment numbers')
 
 const noController: Refused = { error: 'REQUEST_TIMED_OUT', message: 'The controller did not respond; try again.' }
 
-const partitionsOf = ({ metadata }: Storage, { id }: Topic): readonly Partition[] =>
+export const partitionsOf = ({ metadata }: Storage, { id }: Topic): readonly Partition[] =>
   metadata.current?.topics.get(id)?.partitions ?? []
 
 /** Stores the topic's numbers before a client first sees them. Beside a node of release 0.9.0, they cannot be stored. */

@@ -1,7 +1,13 @@
 /**
- * A shared memory limit on the records that all cursors have read ahead. Above the limit, the buffer that was filled
+ * A shared memory limit on the records that `GET` and `FETCH` have read ahead. Above the limit, the buffer that was filled
  * longest ago is dropped.
  */
+import type { KafkaRecord } from '../../wire/records.ts'
+
+/** The size of one read. */
+export const readAheadBounds = { bytesMax: 64 * 1024, recordsMax: 1000 }
+/** Estimated memory overhead of a record or a header, in addition to its key and value. */
+const overheadBytes = 200
 
 export interface AheadHolder {
   /** Drops the records that were read ahead. They will be read again. */
@@ -39,4 +45,13 @@ export class ReadAheadBudget {
     this.#bytes -= this.#held.get(holder) ?? 0
     this.#held.delete(holder)
   }
+}
+
+export function bytesOf(records: readonly KafkaRecord[]): number {
+  let bytes = 0
+  for (const { key, value, headers } of records) {
+    bytes += (key?.length ?? 0) + (value?.length ?? 0) + overheadBytes
+    for (const header of headers) bytes += header.key.length + (header.value?.length ?? 0) + overheadBytes
+  }
+  return bytes
 }

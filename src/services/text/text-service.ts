@@ -2,8 +2,7 @@
  * Executes the commands of the text protocol through the gateway, like every other non-Kafka protocol. It knows nothing
  * of sockets: it takes a command and returns a reply, and the caller reports whether the reply was sent.
  */
-import { isUtf8 } from 'node:buffer'
-import type { NodeId, Offset } from '../../base/ids.ts'
+import type { NodeId } from '../../base/ids.ts'
 import { unreachable } from '../../base/invariant.ts'
 import { accessRules, clusterResource } from '../../broker/access/api-permissions.ts'
 import type { RaftStatus } from '../../cluster/raft-status.ts'
@@ -16,7 +15,8 @@ import type { Gateway } from '../gateway/gateway.ts'
 import type { Taken } from '../gateway/take-messages.ts'
 import { helpText, type TextCommand, textRules } from './commands.ts'
 import { type CursorBounds, TextCursors } from './cursors.ts'
-import { currentNumbersOf, numbersOf, oldestPosition, storeNumbers } from './positions.ts'
+import { PositionReader } from './fetch.ts'
+import { numbersOf, storeNumbers } from './positions.ts'
 import { acknowledge, later, type QueueReply, take } from './queue-commands.ts'
 import { metricsOf, partitionsMax, stateOf } from './status-replies.ts'
 
@@ -57,11 +57,13 @@ const empty: TextReply = { text: 'EMPTY' }
 export class TextService {
   readonly #deps: TextServiceDeps
   readonly #cursors: TextCursors
+  readonly #positions: PositionReader
   readonly #registering = new Map<string, Promise<TextReply>>()
 
   constructor(deps: TextServiceDeps) {
     this.#deps = deps
     this.#cursors = new TextCursors(deps.gateway, deps.clock, deps.bounds)
+    this.#positions = new PositionReader(deps.clock, this.#cursors.readAhead)
   }
 
   /**
@@ -99,7 +101,10 @@ export class TextService {
       case 'skip':
         return this.#take(client, command)
       case 'fetch':
-        return withTopic(client, command.topic, topic => fetch(client, topic, command))
+        return withTopic(client, command.topic, async topic => {
+          const reply = await this.#positions.fetch(client, topic, command)
+          return 'text' in reply ? reply : errorOf(reply, topic.name)
+        })
       case 'later':
         return onQueue(command.topic, () => later(client, command))
       case 'take':
@@ -219,50 +224,6 @@ async function state(gateway: Gateway, topic: Topic): Promise<TextReply> {
   })
   if (found.error !== 'NONE') return errorOf(found, topic.name)
   return { text: JSON.stringify(stateOf(found.partitions, topic.partitions.length)) }
-}
-
-async function fetch(
-  gateway: Gateway,
-  topic: Topic,
-  asked: Extract<TextCommand, { readonly do: 'fetch' }>,
-): Promise<TextReply> {
-  const { segment: number, offset, partition: index } = asked
-  const partition = topic.partitions[index]
-  if (partition === undefined) return { text: `ERR unknown partition ${index}` }
-  const found = await gateway.withContext('fetch', async ({ deps: { storage } }) => {
-    const refusal = await storeNumbers(storage, topic)
-    if (refusal !== null) return refusal
-    const here = gateway.marksHere(topic, partition)
-    const marks = here ?? (await gateway.marks(topic, partition))
-    if ('message' in marks) return marks
-    // The numbers must be at least as new as the high watermark.
-    const { logStartOffset, highWatermark } = marks
-    const numbering = here ? numbersOf(storage, topic, index) : await currentNumbersOf(storage, topic, index, number)
-    return 'error' in numbering ? numbering : { error: 'NONE' as const, numbering, logStartOffset, highWatermark }
-  })
-  if (found.error !== 'NONE') return errorOf(found, topic.name)
-  const { numbering, logStartOffset, highWatermark } = found
-  const oldest = oldestPosition(numbering, logStartOffset)
-  if (number > 0 && (number < oldest.segment || (number === oldest.segment && offset < oldest.offset)))
-    return { text: `ERR position deleted, the oldest is ${oldest.segment} ${oldest.offset}` }
-  const base = numbering.bases[number - numbering.first]
-  if (base === undefined) return { text: `ERR unknown segment ${number}` }
-  const end = numbering.bases[number - numbering.first + 1] ?? highWatermark
-  for (let from = base + offset; from < end; ) {
-    const ask = { topic: topic.name, partition: index, from: from as Offset, bytesMax: 1, recordsMax: 1 }
-    const read = await gateway.read(ask)
-    if (read.error !== 'NONE') return errorOf(read, topic.name)
-    const [record] = read.records
-    if (record === undefined && read.next === from) return empty
-    if (record !== undefined && record.offset < end) return fetched(record, base)
-    from = read.next
-  }
-  return empty
-}
-
-function fetched({ offset, value }: { readonly offset: number; readonly value: Buffer | null }, base: number) {
-  if (value === null || !isUtf8(value)) return { text: 'ERR value is not text' }
-  return { text: `OK ${offset + 1 - base} ${value}` }
 }
 
 function takenReply(taken: Taken, topic: string): TextReply {
