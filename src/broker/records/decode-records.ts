@@ -92,7 +92,13 @@ export function hiddenBy(aborted: readonly AbortedTransaction[]): (header: Batch
  * Returns at most `countMax` of a batch's records from the offset `from` on, or the reason why the batch cannot be
  * decoded. That is the producer's fault: the broker stores batches without parsing them.
  */
-async function decodeBatch(header: BatchHeader, body: Rope, compute: Compute, from: Offset, countMax: number): Promise<KafkaRecord[] | string> {
+async function decodeBatch(
+  header: BatchHeader,
+  body: Rope,
+  compute: Compute,
+  from: Offset,
+  countMax: number,
+): Promise<KafkaRecord[] | string> {
   const codec = codecOfBatch(header)
   if (codec === null) return 'the batch is compressed in an unknown way'
   try {

@@ -185,7 +185,8 @@ class HttpReadService {
     const size = typeof given === 'string' ? given.length : given.bytes.length
     if (isLookup(response.req.url)) lookupPace.charge(Math.floor(size / lookupBytes))
     else pace.charge(costOf(given))
-    const { contentType, bytes, isGzipped } = typeof given === 'string' ? await this.#packed(given, response.req) : given
+    const { contentType, bytes, isGzipped } =
+      typeof given === 'string' ? await this.#packed(given, response.req) : given
     const headers = {
       ...more,
       'cache-control': 'no-store',

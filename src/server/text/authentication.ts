@@ -14,7 +14,7 @@ export interface TextProtocolSessionDeps {
   /** Counts the connection for the caller's tenant, or returns why it is refused. */
   readonly admit: (caller: Caller) => string | null
   /** Executes one command. The command has started by the time the call returns. */
-  readonly run: (content: TextContent, caller: Caller, watch: WatchClient) => Promise<TextReply>
+  readonly run: (content: TextContent, caller: Caller, watch: WatchClient, count: number) => Promise<TextReply>
 }
 
 const needsLogin: TextReply = { text: 'ERR log in first: AUTH user password' }
@@ -40,7 +40,7 @@ export class TextProtocolSession {
     return isOver ? `the credentials of ${login.principal} are no longer valid` : null
   }
 
-  async run(content: TextContent, watch: WatchClient): Promise<TextReply> {
+  async run(content: TextContent, watch: WatchClient, count: number): Promise<TextReply> {
     const { authenticator, run } = this.#deps
     const [, user, password] = ('text' in content && /^AUTH (\S+) (.+?)\s*$/.exec(content.text)) || []
     if (authenticator.mechanisms !== null && user !== undefined && password !== undefined) {
@@ -52,9 +52,9 @@ export class TextProtocolSession {
     if (this.closeReason !== null) return loginOver
     const crowded = this.#deps.admit(this.#visitor)
     if (crowded !== null) return { text: `ERR ${crowded}` }
-    const reply = await run(content, this.#visitor, watch)
+    const reply = await run(content, this.#visitor, watch, count)
     if (reply.settled === undefined || this.closeReason === null) return reply
-    reply.settled(false)
+    for (const { settled } of [reply, ...(reply.more ?? [])]) settled?.(false)
     return loginOver
   }
 

@@ -4,8 +4,8 @@ import type { ConnectionContext } from '../../broker/request/context.ts'
 import { monotonicMs } from '../../platform/real-time.ts'
 import type { TextReply } from '../../services/text/text-service.ts'
 import { encodeTextReply, type TextContent, type TextFrame, type TextMode } from '../../wire/text.ts'
-import { CommandSequencer } from '../net/command-order.ts'
 import type { SentResponse, Service } from '../net/service.ts'
+import { isGet, isPut, TextCommandRunner } from './command-runner.ts'
 
 /** Calls `onGone` if the client disconnects while a command waits. Returns the function that ends the watch. */
 export type WatchClient = (onGone: () => void) => () => void
@@ -18,38 +18,30 @@ const endOfInputMsMax = 250
 
 /** One connected client of the text protocol. */
 export interface ServedClient {
-  /** Executes one command. The command has started by the time the call returns. */
-  run(content: TextContent, watch: WatchClient): Promise<TextReply>
+  /** Executes a command, which has started by the time the call returns. See `TextService.run` for `count`. */
+  run(content: TextContent, watch: WatchClient, count: number): Promise<TextReply>
   /** Whether the client still has to authenticate. */
   readonly isUnauthenticated?: boolean
   readonly closeReason?: string | null
 }
 
 export function textService(clientOf: (connection: ConnectionContext) => ServedClient): Service<TextFrame> {
-  const known = new WeakMap<ConnectionContext, { readonly client: ServedClient; readonly turns: CommandSequencer }>()
+  const known = new WeakMap<ConnectionContext, { readonly client: ServedClient; readonly turns: TextCommandRunner }>()
   const visitOf = (connection: ConnectionContext) => {
-    const visit = known.get(connection) ?? { client: clientOf(connection), turns: new CommandSequencer() }
+    const visit = known.get(connection) ?? { client: clientOf(connection), turns: new TextCommandRunner() }
     known.set(connection, visit)
     return visit
   }
   return {
     isUnauthenticated: connection => visitOf(connection).client.isUnauthenticated ?? false,
     closeReason: connection => visitOf(connection).client.closeReason ?? null,
-    responseSize: ({ content }) => (isPut(content) ? 'small' : 'large'),
+    responseSize: ({ content }) => (isPut(content) ? 'small' : isGet(content) ? 'medium' : 'large'),
     async respond({ mode, content }, connection) {
       const { client, turns } = visitOf(connection)
-      const reply = await turns.run(isPut(content), () => client.run(content, onGone => watch(connection, onGone)))
+      const reply = await turns.run(content, count => client.run(content, onGone => watch(connection, onGone), count))
       return responseOf(mode, reply)
     },
   }
-}
-
-/**
- * Whether the command appends a record. Such commands may run concurrently, because each one's order in its topic is
- * fixed when it starts.
- */
-export function isPut(content: TextContent): boolean {
-  return 'text' in content && (content.text.startsWith('PUT ') || content.text.startsWith('LATER '))
 }
 
 function watch({ signal }: ConnectionContext, onGone: () => void): () => void {

@@ -26,6 +26,7 @@ import { LongPolls } from '../net/long-polls.ts'
 import type { TlsCredentials } from '../tls/credentials.ts'
 import { TlsHandshaker } from '../tls/handshake.ts'
 import { TextProtocolSession } from './authentication.ts'
+import { getsAtOnceMax } from './command-runner.ts'
 import { textService, type WatchClient } from './connection.ts'
 import { messageBytesLimit, TextWebSockets } from './web-sockets.ts'
 
@@ -77,6 +78,7 @@ export class TextServer {
     server.#listener = await Listener.open({
       ...options,
       tls: tls === null ? null : new TlsHandshaker(tls, new RateLimitedLog(log, clock), options.authenticationLog),
+      limits: { ...limits, pendingMax: { ...limits.pendingMax, medium: getsAtOnceMax } },
       name: 'text',
       portOption: 'text-port',
       advertise: null,
@@ -139,21 +141,21 @@ export class TextServer {
    */
   #clientOf(connection: OpenConnection, visitor: ClientContext, refusals?: CommandRefusals): TextProtocolSession {
     const { authenticator, pass = work => work() } = this.#options
-    const run = async (content: TextContent, caller: Caller, watch: WatchClient) => {
+    const run = async (content: TextContent, caller: Caller, watch: WatchClient, count: number) => {
       if (!('text' in content)) return { text: content.fault }
       const command = parseCommand(content.text)
       const refusal = isQueueCommand(command) ? refusals?.queues : isChange(command) && refusals?.changes
       if (refusal) return { text: `ERR ${refusal.message}` }
-      return pass(() => this.#run(command, caller, watch))
+      return pass(() => this.#run(command, caller, watch, count))
     }
     const admit = (caller: Caller) => this.#options.behind().broker.tenantTraffic.admit(caller, connection)
     return new TextProtocolSession(visitor, { authenticator, admit, run })
   }
 
-  #run(command: TextCommand, caller: Caller, watch: WatchClient): Promise<TextReply> {
+  #run(command: TextCommand, caller: Caller, watch: WatchClient, count: number): Promise<TextReply> {
     const { text, broker } = this.#current()
     const gateway = this.#gateways.of(broker, caller)
-    if (command.do !== 'take') return text.run(command, gateway)
+    if (command.do !== 'take') return text.run(command, gateway, undefined, count)
     const wait = this.#waits.begin()
     const unwatch = watch(() => wait.abort())
     return text.run(command, gateway, wait.signal).finally(() => {

@@ -9,11 +9,11 @@ import type { Clock } from '../../io/clock.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { type TextContent, textFaults } from '../../wire/text.ts'
 import type { RateLimitedLog } from '../logging/log.ts'
-import { CommandSequencer } from '../net/command-order.ts'
 import type { ConnectionLimits } from '../net/connection-limits.ts'
 import { ConnectionTimeoutChecker } from '../net/sweeper.ts'
 import { type UnauthenticatedConnection, UnauthenticatedConnections } from '../net/unauthenticated.ts'
-import { isPut, type ServedClient } from './connection.ts'
+import { TextCommandRunner } from './command-runner.ts'
+import type { ServedClient } from './connection.ts'
 
 /** The maximum message size. A message stays in memory, in several copies, until it has its reply. */
 export const messageBytesLimit = 1024 * 1024
@@ -103,7 +103,7 @@ class TextWebSocket {
   readonly #socket: WebSocket
   readonly #client: ServedClient
   readonly #options: WebSocketsOptions
-  readonly #turns = new CommandSequencer()
+  readonly #turns = new TextCommandRunner()
   #inFlight = 0
   #inFlightBytes = 0
   #isPaused = false
@@ -169,7 +169,7 @@ class TextWebSocket {
     this.#inFlightBytes += bytes.length
     this.#pace()
     this.#turns
-      .run(isPut(content), () => this.#whenRead(() => this.#client.run(content, onGone => this.#watch(onGone))))
+      .run(content, count => this.#whenRead(() => this.#client.run(content, onGone => this.#watch(onGone), count)))
       .then(
         ({ text, settled }) => {
           if (this.#socket.readyState !== this.#socket.OPEN) return settled?.(false)

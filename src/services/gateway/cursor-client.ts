@@ -10,6 +10,7 @@ import type { Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { coordinatorMoved, kafkaErrorName } from '../../wire/kafka-errors.ts'
+import type { Body } from '../../wire/messages/schema.ts'
 import { outcomeKinds, settleApi, type TakeKind, type Taken, takeApi, wantedKinds } from './take-messages.ts'
 
 export interface TextCursorClientDeps {
@@ -60,48 +61,46 @@ export class TextCursorClient {
     this.#deps = deps
   }
 
-  async take(groupId: string, topic: Topic, wanted: TakeKind): Promise<Taken> {
+  /** Returns the outcomes for at least one of `count` commands, in order. All but the last are records. */
+  async take(groupId: string, topic: Topic, wanted: TakeKind, count = 1): Promise<readonly Taken[]> {
     const { nodeId, boot, incarnation, forwarder, coordinatorOf } = this.#deps
-    let number = ++this.#number
+    let number = this.#reserve(count)
+    const giveBack = (holder: NodeId) => {
+      for (let i = 0; i < count; i++) this.#settle(holder, number + i, false)
+    }
     let asked: NodeId | null = null
     const response = await forwarder.ask({
       api: takeApi,
       body: to => {
-        // The previous coordinator may have handed out a record in a response that was lost. Report that record as not
-        // delivered, because the next coordinator waits for its outcome.
+        // The previous coordinator may have handed out records in a response that was lost. Report them as not
+        // delivered, because the next coordinator waits for their outcome.
         if (asked !== null && asked !== to) {
-          this.#settle(asked, number, false)
-          number = ++this.#number
+          giveBack(asked)
+          number = this.#reserve(count)
         }
         asked = to
         const taker = { nodeId, boot, incarnation: incarnation() }
-        return { ...taker, number, groupId, topicId: topic.id, wanted: wantedKinds.indexOf(wanted) }
+        return { ...taker, number, count, groupId, topicId: topic.id, wanted: wantedKinds.indexOf(wanted) }
       },
       leader: () => coordinatorOf(groupId),
       hasMoved: ({ errorCode }) => coordinatorMoved.has(kafkaErrorName(errorCode)),
       waitMs,
     })
     if (response === null) {
-      if (asked !== null) this.#settle(asked, number, false)
-      return { is: 'refused', refusal: noResponse }
+      if (asked !== null) giveBack(asked)
+      return [{ is: 'refused', refusal: noResponse }]
     }
-    const holder = response.nodeId as NodeId
-    const settled = (isSent: boolean) => this.#settle(holder, number, isSent)
-    const is = outcomeKinds[response.outcome] ?? 'refused'
-    switch (is) {
-      case 'text':
-        return { is, text: String(response.text), settled }
-      case 'passed':
-        return { is, settled }
-      case 'no text':
-        return { is, why: response.message }
-      case 'refused': {
-        const error = kafkaErrorName(response.errorCode) as Refused['error']
-        return { is, refusal: { error, message: response.message } }
-      }
-      default:
-        return { is }
-    }
+    const settlerOf = (i: number) => (isSent: boolean) => this.#settle(response.nodeId as NodeId, number + i, isSent)
+    const before = response.textsBefore.map(
+      (text, i): Taken => ({ is: 'text', text: String(text), settled: settlerOf(i) }),
+    )
+    return [...before, lastOutcomeOf(response, settlerOf(before.length))]
+  }
+
+  /** Returns the first of `count` new numbers. */
+  #reserve(count: number): number {
+    this.#number += count
+    return this.#number - count + 1
   }
 
   /** Resolves when all pending delivery reports have reached their coordinators, or after `closeMsMax`. */
@@ -121,6 +120,8 @@ export class TextCursorClient {
   async #tell(holder: NodeId): Promise<void> {
     const { nodeId, boot, forwarder, clock, isUp } = this.#deps
     const waiting = this.#settled.get(holder) ?? []
+    // Yield once, so that the reports of replies that were written together share a request.
+    await null
     while (waiting.length > 0) {
       const takes = waiting.splice(0, settledMax)
       const body = () => ({ nodeId, boot, takes })
@@ -129,6 +130,24 @@ export class TextCursorClient {
       while ((await forwarder.ask(request)) === null && isUp(holder) && clock.monotonicMs() < endMs);
     }
     this.#settled.delete(holder)
+  }
+}
+
+function lastOutcomeOf(response: Body<(typeof takeApi)['response']>, settled: (isSent: boolean) => void): Taken {
+  const is = outcomeKinds[response.outcome] ?? 'refused'
+  switch (is) {
+    case 'text':
+      return { is, text: String(response.text), settled }
+    case 'passed':
+      return { is, settled }
+    case 'no text':
+      return { is, why: response.message }
+    case 'refused': {
+      const error = kafkaErrorName(response.errorCode) as Refused['error']
+      return { is, refusal: { error, message: response.message } }
+    }
+    default:
+      return { is }
   }
 }
 

@@ -465,13 +465,13 @@ export class Gateway {
   }
 
   /**
-   * Takes a group's next record for the text protocol from the group's coordinator, which holds the cursors. The caller
+   * Takes up to `count` records of a group for the text protocol from the group's coordinator, which holds the cursors. The caller
    * reports through `settled` whether the reply was delivered. Returns null on a standalone broker, where the text
    * service holds the cursors.
    */
-  take(groupId: string, topic: Topic, wanted: TakeKind): Promise<Taken> | null {
+  take(groupId: string, topic: Topic, wanted: TakeKind, count: number): Promise<readonly Taken[]> | null {
     const { cursors } = this.#deps.routing
-    return cursors === null ? null : this.#take(cursors, groupId, topic, wanted)
+    return cursors === null ? null : this.#take(cursors, groupId, topic, wanted, count)
   }
 
   async #take(
@@ -479,15 +479,16 @@ export class Gateway {
     groupId: string,
     topic: Topic,
     wanted: TakeKind,
-  ): Promise<Taken> {
+    count: number,
+  ): Promise<readonly Taken[]> {
     const refusal = this.refusal(accessRules.offsetCommit, groupId)
-    if (refusal !== null) return { is: 'refused', refusal }
+    if (refusal !== null) return [{ is: 'refused', refusal }]
     const found = this.#topic(topicRules.read, topic.name)
-    if (found.error !== 'NONE') return { is: 'refused', refusal: found }
+    if (found.error !== 'NONE') return [{ is: 'refused', refusal: found }]
     try {
-      return await cursors.take(groupId, topic, wanted)
+      return await cursors.take(groupId, topic, wanted, count)
     } catch (error) {
-      return { is: 'refused', refusal: this.#failed('take', error) }
+      return [{ is: 'refused', refusal: this.#failed('take', error) }]
     }
   }
 

@@ -8,6 +8,7 @@ import type { Refused } from '../../engine/api/refusals.ts'
 import {
   array,
   bool,
+  bytes,
   int8,
   int16,
   int32,
@@ -15,6 +16,7 @@ import {
   nullableBytes,
   string,
   struct,
+  tagged,
   uuid,
 } from '../../wire/messages/schema.ts'
 
@@ -27,11 +29,20 @@ const taker = { nodeId: int32, boot: int64 }
 export const takeApi = nodeApi(
   20_000,
   'Take',
-  /**
-   * `incarnation` lets the coordinator detect that the requesting node restarted, and so will never report whether the
-   * record reached the client.
-   */
-  { ...taker, incarnation: int64, number: int64, groupId: string, topicId: uuid, wanted: int8 },
+  {
+    ...taker,
+    /**
+     * Lets the coordinator detect that the requesting node restarted, and so will never report whether the record
+     * reached the client.
+     */
+    incarnation: int64,
+    number: int64,
+    groupId: string,
+    topicId: uuid,
+    wanted: int8,
+    /** How many commands wait for a record. They have the numbers from `number` on. The response may serve fewer. */
+    count: tagged(0, 0, int32, 1),
+  },
   {
     errorCode: int16,
     /** Explains the error, or why the record is not text. */
@@ -40,6 +51,8 @@ export const takeApi = nodeApi(
     nodeId: int32,
     outcome: int8,
     text: nullableBytes,
+    /** The records for the first commands. The other fields are for the command after them. */
+    textsBefore: tagged(0, 0, array(bytes), []),
   },
 )
 export const settleApi = nodeApi(

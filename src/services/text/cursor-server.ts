@@ -16,7 +16,7 @@ import { type Handler, handler, internalHandler } from '../../broker/request/han
 import { within } from '../../engine/api/deadline.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import type { Timer } from '../../io/clock.ts'
-import { kafkaErrors } from '../../wire/kafka-errors.ts'
+import { coordinatorMoved, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import { leaveApi, outcomeKinds, settleApi, type Taken, takeApi, wantedKinds } from '../gateway/take-messages.ts'
 import { movedOn } from './cursor.ts'
@@ -28,21 +28,22 @@ import type { UncommittedPosition } from './partition-cursor.ts'
 type Asked = Body<(typeof takeApi)['request']>
 type Answer = Draft<(typeof takeApi)['response']>
 
+/** A request for the records of `count` commands. */
 interface Take {
   readonly asked: Asked
+  readonly count: number
   readonly beganMs: number
   answer: Promise<Answer> | null
-  /** Reports to the cursor whether the record reached the client. Null until a record has been handed out. */
-  settled: ((isSent: boolean) => void) | null
-  /** Whether the reply was sent to the client; null until that is known. */
-  isSent: boolean | null
+  /** For each record, reports to the cursor whether it reached the client. Null until they have been handed out. */
+  settled: readonly ((isSent: boolean) => void)[] | null
+  /** By the command's index, whether its reply was sent to the client, as far as that is known. */
+  readonly isSent: Map<number, boolean>
 }
 
-/**
- * Maximum number of unfinished requests for a record; more are refused. Each text connection in the cluster has at most
- * one.
- */
+/** Maximum number of unfinished commands; more are refused. Above half of it, each request serves only one. */
 const takesMax = 100_000
+/** A response ends with the record that reaches this size. */
+const responseCharsMax = 64 * 1024
 /**
  * How long a record stays reserved while the requesting node has not reported whether it was sent. This exceeds the
  * time that a client may take to read a reply before its connection is closed.
@@ -60,7 +61,8 @@ const handOnMsMax = 2_000
 export class CoordinatorCursorServer implements Subsystem {
   readonly #deps: TakeServerDeps
   readonly #cursors: TextCursors
-  readonly #takes = new Map<string, Take>()
+  /** By the key of each command. They stay until all records of their request are settled, so a late copy takes none. */
+  readonly #takes = new Map<string, { readonly take: Take; readonly index: number }>()
   /**
    * By partition of the offsets topic, the term of the newest coordinator that has requested this node's cursor
    * positions. This node hands out no more records under an earlier term.
@@ -124,50 +126,60 @@ export class CoordinatorCursorServer implements Subsystem {
     await within(clock, handOnMsMax, Promise.all(begun))
   }
 
-  /** Handles a node's request for a group's next record. A repeated request gets the same response. */
+  /** Handles a node's request for a group's next records. A repeated request gets the same response. */
   #take(asked: Asked): Promise<Answer> {
-    const key = keyOf(asked)
-    const known = this.#takes.get(key)?.answer
+    const known = this.#takes.get(keyOf(asked))?.take.answer
     if (known != null) return known
     if (this.#closing !== null) return Promise.resolve(this.#refused(movedOn))
     if (this.#takes.size >= takesMax) return Promise.resolve(this.#refused(crowded))
-    const take: Take = { asked, beganMs: this.#deps.clock.monotonicMs(), answer: null, settled: null, isSent: null }
-    this.#takes.set(key, take)
+    const count = this.#takes.size + asked.count < takesMax / 2 ? Math.max(asked.count, 1) : 1
+    const beganMs = this.#deps.clock.monotonicMs()
+    const take: Take = { asked, count, beganMs, answer: null, settled: null, isSent: new Map() }
+    for (let index = 0; index < count; index++) this.#takes.set(keyOf(asked, index), { take, index })
     this.#sweeper ??= this.#sweepLater()
-    take.answer = this.#answer(key, take)
+    take.answer = this.#answer(take)
     return take.answer
   }
 
-  async #answer(key: string, take: Take): Promise<Answer> {
+  async #answer(take: Take): Promise<Answer> {
+    let all: readonly Taken[] = []
     try {
-      const taken = await this.#next(take.asked)
-      if ('settled' in taken) {
-        take.settled = taken.settled
-        if (take.isSent !== null) this.#settle(key, take.isSent)
-      }
-      return this.#answerOf(taken)
+      all = await this.#next(take)
     } finally {
-      if (take.settled === null) this.#takes.delete(key)
+      take.settled = all.flatMap(taken => ('settled' in taken ? taken.settled : []))
+      for (const [index, isSent] of take.isSent) take.settled[index]?.(isSent)
+      this.#forgetIfSettled(take)
     }
+    const textsBefore = all.slice(0, -1).flatMap(taken => (taken.is === 'text' ? Buffer.from(taken.text) : []))
+    return { ...this.#answerOf(all.at(-1) as Taken), textsBefore }
   }
 
-  async #next({ groupId, topicId, wanted }: Asked): Promise<Taken> {
+  async #next({ asked: { groupId, topicId, wanted }, count }: Take): Promise<readonly Taken[]> {
     const { groups, storage } = this.#deps
     const error = await groups.find(groupId)
-    if (error !== 'NONE') return { is: 'refused', refusal: { error, message: `group ${groupId}: ${error}` } }
+    if (error !== 'NONE') return [{ is: 'refused', refusal: { error, message: `group ${groupId}: ${error}` } }]
     if (storage.topicById(topicId) === undefined) await storage.catchUp()
     const topic = storage.topicById(topicId)
-    if (topic === undefined) return { is: 'refused', refusal: unknownTopic }
+    if (topic === undefined) return [{ is: 'refused', refusal: unknownTopic }]
     const term = this.#currentTerm(groupId)
-    if (term === null) return { is: 'refused', refusal: movedOn }
+    if (term === null) return [{ is: 'refused', refusal: movedOn }]
     const { epoch } = term
     const begin = () => new CursorFailover(this.#deps, this.#cursors.left, groupId, topic, term)
     const cursor = this.#cursors.of(groupId, topic, epoch, begin)
-    const taken = await cursor.take(topic, wantedKinds[wanted] ?? 'text')
-    if (!('settled' in taken) || this.#currentTerm(groupId)?.epoch === epoch) return taken
-    // Another node coordinates the group by now and may hand out the same record, so take it back.
-    taken.settled(false)
-    return { is: 'refused', refusal: movedOn }
+    const all: Taken[] = []
+    for (let chars = 0; all.length < count && chars < responseCharsMax; ) {
+      const taken = await cursor.take(topic, wantedKinds[wanted] ?? 'text')
+      // This error would make the other node repeat its request, instead of using the records.
+      if (all.length > 0 && taken.is === 'refused' && coordinatorMoved.has(taken.refusal.error)) break
+      all.push(taken)
+      if (taken.is !== 'text') break
+      chars += taken.text.length
+    }
+    const handedOut = all.filter(taken => 'settled' in taken)
+    if (handedOut.length === 0 || this.#currentTerm(groupId)?.epoch === epoch) return all
+    // Another node coordinates the group by now and may hand out the same records, so take them back.
+    for (const { settled } of handedOut) settled(false)
+    return [{ is: 'refused', refusal: movedOn }]
   }
 
   /** Returns the term in which this node coordinates the group. Null if it does not, or cannot be sure that it does. */
@@ -194,12 +206,18 @@ export class CoordinatorCursorServer implements Subsystem {
   }
 
   #settle(key: string, isSent: boolean): void {
-    const take = this.#takes.get(key)
-    if (take === undefined) return
-    take.isSent = isSent
-    if (take.settled === null) return
-    this.#takes.delete(key)
-    take.settled(isSent)
+    const command = this.#takes.get(key)
+    if (command === undefined) return
+    const { take, index } = command
+    if (take.isSent.has(index)) return
+    take.isSent.set(index, isSent)
+    take.settled?.[index]?.(isSent)
+    this.#forgetIfSettled(take)
+  }
+
+  #forgetIfSettled({ asked, count, settled, isSent }: Take): void {
+    if (settled === null || isSent.size < settled.length || !settled.every((_, index) => isSent.has(index))) return
+    for (let index = 0; index < count; index++) this.#takes.delete(keyOf(asked, index))
   }
 
   #sweepLater(): Timer {
@@ -212,7 +230,8 @@ export class CoordinatorCursorServer implements Subsystem {
       this.#gone = new Set(nodes.flatMap(({ nodeId, isUp }) => (isUp ? [] : [nodeId])))
       const newest = new Map<number, number>(nodes.map(({ nodeId, incarnation }) => [nodeId, incarnation]))
       const oldestMs = clock.monotonicMs() - heldMsMax
-      for (const [key, { asked, beganMs }] of this.#takes) {
+      for (const [key, { take }] of this.#takes) {
+        const { asked, beganMs } = take
         const { nodeId, incarnation } = asked
         const isDown = before.has(nodeId as NodeId) && this.#gone.has(nodeId as NodeId)
         if (isDown || (newest.get(nodeId) ?? incarnation) > incarnation || beganMs < oldestMs) this.#settle(key, false)
@@ -228,6 +247,6 @@ const crowded: Refused = {
   message: 'too many records are on their way to clients; try again',
 }
 
-function keyOf({ nodeId, boot, number }: Pick<Asked, 'nodeId' | 'boot' | 'number'>): string {
-  return `${nodeId} ${boot} ${number}`
+function keyOf({ nodeId, boot, number }: Pick<Asked, 'nodeId' | 'boot' | 'number'>, index = 0): string {
+  return `${nodeId} ${boot} ${number + index}`
 }

@@ -49,7 +49,8 @@ export class PositionReader {
     const partition = topic.partitions[index]
     if (partition === undefined) return { text: `ERR unknown partition ${index}` }
     const found = await gateway.withContext('fetch', async ({ deps: { storage } }) => {
-      const found = (await storeNumbers(storage, topic)) ?? (await this.#marks(gateway, storage, topic, partition, asked))
+      const found =
+        (await storeNumbers(storage, topic)) ?? (await this.#marks(gateway, storage, topic, partition, asked))
       return 'message' in found ? found : { error: 'NONE' as const, ...found, key: keyOf(storage, topic, index) }
     })
     if (found.error !== 'NONE') return found

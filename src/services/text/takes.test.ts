@@ -27,7 +27,8 @@ async function scene(count: number) {
     texts.set(id, new TextService({ gateway: broker.gateway('User:me'), clock: all.clock, ...facts }))
   }
   const passing = <T>(asked: Promise<T>, msMax?: number) => passingIn(all, asked, msMax)
-  const ask = (id: number, command: string): Promise<TextReply> => texts.get(id)!.run(parseCommand(command))
+  const ask = (id: number, command: string, count = 1): Promise<TextReply> =>
+    texts.get(id)!.run(parseCommand(command), undefined, undefined, count)
   const say = async (id: number, command: string) => {
     const { text, settled } = await passing(ask(id, command))
     settled?.(true)
@@ -53,6 +54,7 @@ function refuseCommits({ cluster }: ScriptedBrokers, offsets: number): () => voi
   }
 }
 
+const repliesIn = (reply: TextReply) => [reply, ...(reply.more ?? [])]
 const range = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => `OK ${from + i}`)
 
 test('concurrent GETs at different nodes return every record exactly once', async () => {
@@ -83,6 +85,26 @@ test('GET skips no record when a response between nodes is lost', async () => {
   const { text, settled } = await passing(asked)
   settled?.(true)
   assert.deepEqual([text, await say(near, 'GET logs'), await say(near, 'GET logs')], ['OK 1', 'OK 2', 'EMPTY'])
+})
+
+test('GETs that share a request skip no record if its response is lost, or only some replies are sent', async () => {
+  for (const isMoved of [false, true]) {
+    const { all, passing, ask, say, near, far, offsets } = await scene(7)
+    await all.clock.run(100)
+    all.loses = 'answers'
+    const asked = ask(near, 'GET logs', 4)
+    await all.clock.run(700)
+    if (isMoved) all.cluster.lead('__consumer_offsets', offsets, far)
+    all.loses = 'nothing'
+    const replies = repliesIn(await passing(asked))
+    assert.deepEqual(
+      replies.map(({ text }) => text),
+      range(1, 5),
+    )
+    for (const [i, { settled }] of replies.entries()) settled?.(i % 2 === 0)
+    await all.clock.run(100)
+    for (const text of ['OK 2', 'OK 4', 'OK 5', 'OK 6', 'EMPTY']) assert.equal(await say(far, 'GET logs'), text)
+  }
 })
 
 test('a record is redelivered if the node that was sending it in a GET reply dies', async () => {
@@ -284,10 +306,12 @@ test('GET delivers every record once during a rolling restart, even with slow re
     const underWay = new Map([1, 2, 3].map(id => [id, new Set<Promise<void>>()]))
     let isOver = false
     const get = async (id: number) => {
-      const { text, settled } = await ask(id, 'GET logs')
-      await sleep(all.clock, prng.between(0, 10))
-      got.push(text)
-      settled?.(true)
+      const reply = await ask(id, 'GET logs', seed % 2 === 0 ? prng.between(1, 3) : 1)
+      for (const { text, settled } of repliesIn(reply)) {
+        await sleep(all.clock, prng.between(0, 10))
+        got.push(text)
+        settled?.(true)
+      }
     }
     const client = async () => {
       while (!isOver) {

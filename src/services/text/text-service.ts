@@ -41,6 +41,8 @@ export interface TextReply {
   readonly line?: string
   /** Call once, with whether the reply was sent. */
   readonly settled?: (isSent: boolean) => void
+  /** The replies to further commands, if `run` was given a `count`. */
+  readonly more?: readonly TextReply[]
 }
 
 /** Maximum length of a group name, the same as for topic names. */
@@ -69,21 +71,28 @@ export class TextService {
   /**
    * Executes a command. A `PUT` takes its place in the topic's order during this call, so one client's `PUT`s may run
    * concurrently. For any other command, the caller must first wait for the client's earlier commands. `client` is the
-   * gateway with the client's ACLs and quotas. `signal` ends the wait of a `TAKE`.
+   * gateway with the client's ACLs and quotas. `signal` ends the wait of a `TAKE`. `count` says how often in a
+   * row the client has sent this `GET`; the reply may serve some of the others too.
    */
-  async run(command: TextCommand, client = this.#deps.gateway, signal: AbortSignal = never): Promise<TextReply> {
+  async run(
+    command: TextCommand,
+    client = this.#deps.gateway,
+    signal: AbortSignal = never,
+    count = 1,
+  ): Promise<TextReply> {
     const bytes = 'payload' in command ? 'producer_byte_rate' : 'consumer_byte_rate'
     // Acknowledgements are exempt from the byte quota, so that a lock does not expire while the client is throttled for
     // the bytes that it took.
     const quiet = client.quiet(command.do === 'acknowledge' ? ['request_percentage'] : ['request_percentage', bytes])
     if (quiet !== null) await quiet
-    const reply = await client.timed(() => this.#run(command, client, signal))
+    const reply = await client.timed(() => this.#run(command, client, signal, count))
     // `TAKE` is not charged here, because the queue charges for the records that it delivers.
     if (command.do !== 'take') client.charge(bytes, 'payload' in command ? command.payload.length : reply.text.length)
+    for (const { text } of reply.more ?? []) client.charge(bytes, text.length)
     return reply
   }
 
-  #run(command: TextCommand, client: Gateway, signal: AbortSignal): Promise<TextReply> | TextReply {
+  #run(command: TextCommand, client: Gateway, signal: AbortSignal, count: number): Promise<TextReply> | TextReply {
     switch (command.do) {
       case 'refuse':
         return { text: command.reply }
@@ -99,7 +108,7 @@ export class TextService {
         return withTopic(client, command.topic, topic => state(client, topic))
       case 'get':
       case 'skip':
-        return this.#take(client, command)
+        return this.#take(client, command, count)
       case 'fetch':
         return withTopic(client, command.topic, async topic => {
           const reply = await this.#positions.fetch(client, topic, command)
@@ -169,7 +178,11 @@ export class TextService {
     return ok
   }
 
-  #take(client: Gateway, command: Extract<TextCommand, { readonly do: 'get' | 'skip' }>): Promise<TextReply> {
+  #take(
+    client: Gateway,
+    command: Extract<TextCommand, { readonly do: 'get' | 'skip' }>,
+    count: number,
+  ): Promise<TextReply> {
     const { topic: name, group } = command
     if (group !== null && (group === '' || group.length > groupNameMax)) {
       return Promise.resolve({ text: 'ERR invalid group name' })
@@ -181,8 +194,12 @@ export class TextService {
       const refusal = client.refusal(accessRules.offsetCommit, groupId) ?? client.refusal(textRules.get, name)
       if (refusal !== null) return errorOf(refusal, name)
       const wanted = command.do === 'get' ? 'text' : 'no text'
-      const taken = client.take(groupId, topic, wanted) ?? this.#cursors.of(groupId, topic).take(topic, wanted)
-      return takenReply(await taken, name)
+      const taking = client.take(groupId, topic, wanted, count)
+      if (taking === null) return takenReply(await this.#cursors.of(groupId, topic).take(topic, wanted), name)
+      const replies = (await taking).map(taken => takenReply(taken, name))
+      // The other commands had arrived before the cursor found nothing.
+      while (replies.length < count && replies.at(-1) === empty) replies.push(empty)
+      return { ...(replies[0] as TextReply), more: replies.slice(1) }
     })
   }
 }
