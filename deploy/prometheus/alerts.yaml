@@ -141,6 +141,14 @@ groups:
         annotations:
           summary: "The lag of {{ $labels.consumergroup }} is unknown in {{ $value }} partitions of {{ $labels.topic }}: alerts on lag do not cover them"
           runbook: docs/troubleshooting.md#a-partition-is-offline
+      # The window bridges the restarts of a consumer that keeps failing.
+      - alert: TidelogConsumerNeverCommitted
+        expr: max by (consumergroup, topic) (max_over_time(tidelog_group_records_without_commit[5m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.consumergroup }} has never committed in partitions of {{ $labels.topic }} that have {{ $value }} records: alerts on lag do not cover them"
+          runbook: docs/operations.md#monitoring-and-alerts
       - alert: TidelogQueueBehind
         expr: max by (group, topic) (tidelog_queue_oldest_age_seconds and tidelog_queue_ready_records > 0) > 900
         for: 5m

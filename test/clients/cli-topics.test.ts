@@ -146,12 +146,16 @@ describe('the command line', { concurrency: 2 }, () => {
         end: 10,
         lag: 10 - offset,
       })
+      const empty = { topic: 'tides', partition: 0, offset: 0, metadata: '', end: 0, lag: 0 }
       assert.deepEqual(await position(), { offsets: [moved(4)], lag: 6 })
       const moves = await at.cli.json(['group', 'seek', 'harbour', '--to-offset', '99', '--yes', '-o', 'json'])
-      assert.deepEqual(moves, [{ topic: 'tides', partition: 1, offset: 4, newOffset: 10, difference: 6 }])
-      assert.deepEqual(await position(), { offsets: [moved(10)], lag: 0 })
+      assert.deepEqual(moves, [
+        { topic: 'tides', partition: 0, offset: null, newOffset: 0, difference: null },
+        { topic: 'tides', partition: 1, offset: 4, newOffset: 10, difference: 6 },
+      ])
+      assert.deepEqual(await position(), { offsets: [empty, moved(10)], lag: 0 })
       await at.cli.text(['group', 'seek', 'harbour', '--by-duration', '1h', '--topic', 'tides:1', '--yes'])
-      assert.deepEqual(await position(), { offsets: [moved(0)], lag: 10 })
+      assert.deepEqual(await position(), { offsets: [empty, moved(0)], lag: 10 })
     })
 
     it('group info shows an unknown lag for a group without committed offsets', async () => {

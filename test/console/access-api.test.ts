@@ -54,6 +54,7 @@ describe('a console session', () => {
       methods: ['password'],
       expiresAtMs: null,
       managesSessions: false,
+      altersCluster: false,
       readsAuditTopic: false,
     }
     assert.deepEqual(await infoOf(apiAt(port)), { ...before, changes: allowed, records: allowed })

@@ -64,7 +64,7 @@ test("the console shows a group's offsets and members, and resets the offsets on
 
   await commit(broker, '..', 'orders', [470])
   await tab.go('/groups/..')
-  await stat(page, 'Lag', '30')
+  await stat(page, 'Lag', '30 incomplete')
   await button(page, 'Delete').click()
   await dialogButton(page, 'Delete group').click()
   await page.getByText('2 groups', { exact: true }).waitFor()

@@ -79,7 +79,7 @@ test('the console finds a delayed job by its id, runs it at once, and shows its 
   const { page } = tab
   await page.getByLabel('Job id').fill('ada')
   await button(page, 'Find').click()
-  await page.getByText('No unfinished job has this id').waitFor()
+  await page.getByText('No job with this id was found').waitFor()
   await page.getByLabel('Job id').fill(id)
   await page.keyboard.press('Enter')
   await page.getByText('"welcome"').waitFor()
@@ -210,7 +210,7 @@ test('a read-only console lists the jobs, and can neither pause, cancel nor retr
   await assertRefused('Retry partition 0, offset 0')
 })
 
-test('a user who may only describe a queue sees its counts, but no jobs, errors or Pause button', async () => {
+test('a user who may only describe a queue sees its counts, but no jobs or errors, and cannot pause it', async () => {
   await using broker = await startBroker({ http: true, configs })
   const mail = await openMail(broker)
   await mail.add({ value: 'secret value' })
@@ -223,10 +223,11 @@ test('a user who may only describe a queue sees its counts, but no jobs, errors 
   await logIn(tab, 'ada', 'ada-secret')
   await page.getByText('You may not see this').waitFor()
   assert.match(await mainText(page), /Delayed1/)
-  assert.doesNotMatch(await mainText(page), /secret|Last error|Pause/)
+  assert.doesNotMatch(await mainText(page), /secret|Last error/)
+  assert.ok(await button(page, 'Pause').isDisabled())
 
   await broker.addRule({ user: 'ada', operations: 'read', topic: 'mail' })
   await page.reload()
   assert.match(await cellsOf(page, '"secret value"'), /\|secret error\|/)
-  assert.equal(await page.getByRole('button', { name: /^Cancel/ }).count(), 0)
+  assert.ok(await page.getByRole('button', { name: /^Cancel/ }).isDisabled())
 })

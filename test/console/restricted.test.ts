@@ -139,7 +139,7 @@ describe('the console', () => {
     await logIn(tab, 'ada', users.ada)
     await page.getByRole('link', { name: 'orders' }).click()
     await page.getByText('job 2').waitFor()
-    assert.equal(await page.getByRole('button', { name: 'Produce' }).count(), 0)
+    assert.ok(await page.getByRole('button', { name: 'Produce' }).isDisabled())
     const links = await page.locator('nav a').evaluateAll(all => all.map(link => link.getAttribute('href')?.slice(1)))
     assert.ok(links.length >= 10)
     for (const path of [...(links as string[]), '/search?q=job', '/access/acls']) {

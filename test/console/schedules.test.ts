@@ -89,5 +89,5 @@ test('a user needs Describe on a topic to list its schedules, and Write to be of
   await using tab = await openConsole(broker, '/schedules')
   await logIn(tab, 'ada', users.ada)
   await tab.page.getByRole('button', { name: 'Remove own-daily' }).waitFor()
-  assert.equal(await rowOf(tab.page, 'seen-daily').getByRole('button').count(), 0)
+  assert.ok(await rowOf(tab.page, 'seen-daily').getByRole('button').isDisabled())
 })

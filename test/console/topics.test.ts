@@ -180,7 +180,7 @@ test('a user who may describe one topic sees that topic, and no change is offere
   const { page } = tab
   await logIn(tab, 'ada', 'secret-2')
   await page.getByText('1 topic', { exact: true }).waitFor()
-  assert.equal(await button(page, 'Create topic').count(), 0)
+  assert.ok(await button(page, 'Create topic').isDisabled())
   await tab.go('/groups')
   await page.getByText('No groups that you may see').waitFor()
   await tab.go('/access')
@@ -191,7 +191,7 @@ test('a user who may describe one topic sees that topic, and no change is offere
   await tab.check('records-not-allowed')
   await tab.go('/topics/orders/configs')
   await page.getByText('needs DESCRIBE_CONFIGS').waitFor()
-  assert.equal(await page.getByRole('main').getByRole('button').count(), 0)
+  assert.equal(await page.getByRole('main').getByRole('button', { disabled: false }).count(), 0)
   await tab.go('/topics/salaries')
   await page.getByText('needs DESCRIBE on the topic').waitFor()
 })

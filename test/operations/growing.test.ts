@@ -117,7 +117,7 @@ describe('the commands of docs/cluster.md', { skip: withoutPrivateNetworks() }, 
 
     const [drain = '', remove = '', undrain = ''] = under('Remove a node').map(({ command }) => command)
     await site.type(drain)
-    assert.match(await site.type('tidelog cluster info'), /^ +2 +draining +learner +0 /m)
+    assert.match(await site.type('tidelog cluster info'), /^ +2 +drained +learner +0 /m)
     assert.equal(await site.type(undrain), 'node 2 is active\n')
     await site.type(drain)
     await site.type(remove)

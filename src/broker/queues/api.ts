@@ -112,6 +112,8 @@ export interface Acknowledged {
 export interface DescribedQueue {
   readonly partitions: readonly QueueDescription[]
   readonly hasBegun: boolean
+  /** Set if no topic was named, and `partitions` lacks topics that the client may not describe. */
+  readonly hasHiddenTopics?: true
 }
 
 export interface QueueDescription {

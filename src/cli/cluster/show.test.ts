@@ -22,6 +22,7 @@ it('`cluster info` shows the state, roles and load of each node, and the partiti
   assert.match(head ?? '', /^NODE +STATE +ROLE +SERVES AS +LEADS +COPIES +BEHIND +IN +OUT +KAFKA +HTTP +RACK$/)
   assert.match(first ?? '', /1 +draining +voter +broker,storage .* 2(\.0)? KiB\/s +0 B\/s .* a$/)
   assert.match(second ?? '', /2 +up +learner +broker /)
+  assert.match(clusterText({ ...cluster, nodes, moves, drains: [{ node: 1, removable: true }] }), /1 +drained +voter/)
 })
 
 it('`cluster health` lists ten affected partitions if the cause is a missing volume, and all of them otherwise', () => {

@@ -61,7 +61,7 @@ interface ClusterFacts {
   readonly missingBytes: number
   readonly survives: Survival
   readonly lost: readonly Json[]
-  readonly drains: readonly Json[]
+  readonly drains: readonly { readonly node: number; readonly removable: boolean }[]
   readonly moves: readonly Move[]
 }
 
@@ -87,7 +87,7 @@ async function askVersions(flags: Flags): Promise<Map<number, string | undefined
 
 export function clusterText(cluster: ClusterFacts): string {
   const level = cluster.featureLevel === undefined ? '' : `feature level ${cluster.featureLevel}\n`
-  return `${headOf(cluster)}${level}${movesLine(cluster.moves)}\n${nodeTable(cluster.nodes)}`
+  return `${headOf(cluster)}${level}${movesLine(cluster.moves)}\n${nodeTable(cluster)}`
 }
 
 export async function showClusterHealth(flags: Flags & { readonly wait?: number }): Promise<void> {
@@ -175,7 +175,8 @@ function stateText(isUp: boolean, state: string): string {
   return isUp || state === 'lost' ? state : `${state}, down`
 }
 
-function nodeTable(nodes: readonly ShownNode[]): string {
+function nodeTable({ nodes, drains }: ClusterFacts): string {
+  const drainOf = (id: number) => drains.find(({ node }) => node === id)
   const hasRoles = nodes.some(({ roles }) => roles.length === 1)
   const hasLoad = nodes.some(({ load }) => load != null && load.bytesInPerSecond + load.bytesOutPerSecond > 0)
   const rate = (title: string, field: keyof NonNullable<ShownNode['load']>) => ({
@@ -186,11 +187,19 @@ function nodeTable(nodes: readonly ShownNode[]): string {
   return tableOf<ShownNode>(
     [
       { title: 'node', of: ({ id }) => id, right: true },
-      { title: 'state', of: ({ up, state }) => stateText(up, state) },
+      {
+        title: 'state',
+        of: ({ id, up, state }) => stateText(up, state === 'draining' && drainOf(id)?.removable ? 'drained' : state),
+      },
       { title: 'role', of: ({ controller, voter }) => (controller ? 'leader' : voter ? 'voter' : 'learner') },
       ...(hasRoles ? [{ title: 'serves as', of: ({ roles }: ShownNode) => roles.join(',') }] : []),
       { title: 'leads', of: ({ leads }) => leads, right: true },
-      { title: 'copies', of: ({ copies }) => copies, right: true },
+      // A draining node gets no new records, and so counts 0, while it still has segments that are needed.
+      {
+        title: 'copies',
+        of: ({ id, copies }) => (copies === 0 && drainOf(id)?.removable === false ? null : copies),
+        right: true,
+      },
       { title: 'behind', of: ({ behind }) => behind, right: true },
       ...(hasLoad ? [rate('in', 'bytesInPerSecond'), rate('out', 'bytesOutPerSecond')] : []),
       { title: 'kafka', of: ({ doors }) => doors.kafka ?? null },

@@ -33,7 +33,7 @@ export function define(program: Command): void {
   )
     .addOption(brokersOption())
     .addOption(outputOption())
-  withSeekOptions(seek, 'all with committed offsets')
+  withSeekOptions(seek, 'all partitions of its topics')
     .addHelpText('after', seekHelp)
     .action(async (id, flags) => (await import('./seek.ts')).seekGroup(id, flags))
   verb(group, 'rm <ID...>', 'Delete groups and their committed offsets.')

@@ -63,7 +63,7 @@ export async function seekGroup(id: string, flags: SeekFlags, noun: 'group' | 'q
       : 'active members would overwrite the new offsets'
     if (inUse !== null) throw new CliError(exitCodes.runtime, `${inUse}; stop them first: ${why}`)
     const committed = group === null ? [] : await committedOf(cluster, group)
-    const moves = await attempt(`seek group ${id}`, () => movesOf(cluster, { committed, isShare }, target, flags))
+    const moves = await attempt(`seek group ${id}`, () => movesOf(cluster, committed, target, flags))
     if (moves.length === 0) {
       const offsets = isShare ? 'start offsets' : 'committed offsets'
       throw new CliError(exitCodes.runtime, `${noun} ${id} has no ${offsets}; name a topic with --topic`)
@@ -107,30 +107,16 @@ function targetOf(flags: SeekFlags): Target {
 
 async function movesOf(
   cluster: ClusterConnection,
-  { committed, isShare }: { readonly committed: readonly Committed[]; readonly isShare: boolean },
+  committed: readonly Committed[],
   target: Target,
   { topic: asked }: SeekFlags,
 ): Promise<Move[]> {
-  // For a share group, reset all partitions of its topics, including those that no consumer has reached yet.
-  const used = () =>
-    isShare ? cluster.topics([...new Set(committed.map(({ topic }) => topic))]) : committedTopics(cluster, committed)
-  const topics = await (asked === undefined ? used() : askedTopics(cluster, asked))
+  // All partitions of the group's topics move, including those in which no consumer has committed yet.
+  const used = [...new Set(committed.map(({ topic }) => topic))]
+  const topics = await (asked === undefined ? cluster.topics(used) : askedTopics(cluster, asked))
   const positions = new Map(committed.map(({ topic, partition, offset }) => [`${topic}/${partition}`, offset]))
   const moves = await Promise.all(topics.map(topic => movesIn(cluster, topic, target, positions)))
   return moves.flat()
-}
-
-/** The partitions that still exist and for which the group has committed an offset. */
-async function committedTopics(
-  cluster: ClusterConnection,
-  committed: readonly { readonly topic: string; readonly partition: number }[],
-): Promise<TopicFacts[]> {
-  const byTopic = Map.groupBy(committed, ({ topic }) => topic)
-  const topics = await cluster.topics([...byTopic.keys()])
-  return topics.map(topic => {
-    const own = new Set(byTopic.get(topic.name)?.map(({ partition }) => partition))
-    return { ...topic, partitions: topic.partitions.filter(({ partition }) => own.has(partition)) }
-  })
 }
 
 /** Resolves the `--topic` values, each `TOPIC` or `TOPIC:PARTITIONS`. */

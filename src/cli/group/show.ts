@@ -6,6 +6,7 @@ import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, type Json, note, paint, printable, show, tableOf } from '../terminal/output.ts'
 import { committedOf, type GroupFacts, knownGroups, requireGroup } from './describe.ts'
 import type { MemberFacts } from './members.ts'
+import { withoutCommitOf, withoutCommitTable } from './without-commit.ts'
 
 interface ListedGroup {
   readonly id: string
@@ -53,15 +54,18 @@ export async function describeGroup(id: string, flags: BrokerFlags & OutputFlags
   await withCluster(flags.brokers, async cluster => {
     const group = await requireGroup(cluster, id)
     const { offsets, lacksLeader } = await offsetsWithLag(cluster, group)
+    const withoutCommit = await withoutCommitOf(cluster, group, offsets)
     const { coordinator: _, ...facts } = group
     const known = offsets.flatMap(offset => offset.lag ?? [])
     // A group without committed offsets has no known position, so its lag is unknown.
     const isUnknown = known.length === 0 || (group.type === 'share' ? known.length < offsets.length : lacksLeader)
     const lag = isUnknown ? null : known.reduce((sum, one) => sum + one, 0)
+    const lagText = lag === null ? '-' : `${lag}${withoutCommit.length > 0 ? ' (incomplete)' : ''}`
     await show(flags.output, {
-      data: { ...facts, offsets, lag } as unknown as Json,
+      data: { ...facts, offsets, withoutCommit, lag } as unknown as Json,
       names: () => offsets.map(({ topic, partition }) => `${topic}/${partition}`),
-      table: () => `${headOf(group, lag)}${memberTable(group.members)}${offsetTable(offsets)}`,
+      table: () =>
+        `${headOf(group, lagText)}${memberTable(group.members)}${offsetTable(offsets)}${withoutCommitTable(withoutCommit)}`,
     })
     if (group.type === 'share' && flags.output === 'table')
       note("the lag is the number of unfinished records; 'tidelog queue info' shows their states")
@@ -94,9 +98,9 @@ async function offsetsWithLag(cluster: ClusterConnection, group: GroupFacts) {
   return { offsets, lacksLeader }
 }
 
-function headOf({ id, type, state, protocolType, protocol, members }: GroupFacts, lag: number | null): string {
+function headOf({ id, type, state, protocolType, protocol, members }: GroupFacts, lag: string): string {
   const protocols = [type === 'classic' ? protocolType : '', protocol].filter(text => text !== '')
-  const facts = [state, `${type} group`, ...protocols, counted(members.length, 'member'), `lag ${lag ?? '-'}`]
+  const facts = [state, `${type} group`, ...protocols, counted(members.length, 'member'), `lag ${lag}`]
   return `${paint('bold', printable(id))}  ${printable(facts.join(', '))}\n`
 }
 

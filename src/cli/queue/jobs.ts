@@ -81,6 +81,7 @@ export async function showJob(groupId: string, handle: JobHandle, flags: Flags):
     const job = {
       topic: handle.topic,
       ...response.job,
+      timestampMs: response.job.timestampMs < 0 ? null : response.job.timestampMs,
       untilMs: response.job.untilMs < 0 ? null : response.job.untilMs,
     }
     const { state, deliveries, progress, result, error } = job

@@ -8,6 +8,7 @@ import { apiPath, post } from '../core/api.ts'
 import { count, plural } from '../core/format.ts'
 import { useApi, useLoad } from '../core/load.ts'
 import { href, useParam } from '../core/router.ts'
+import { useNeedsAlter } from '../core/session.ts'
 import { visible } from '../core/visible-text.ts'
 import { Badge } from '../ui/badge.tsx'
 import { Button } from '../ui/button.tsx'
@@ -32,11 +33,17 @@ import {
 
 export function Acls() {
   const [filter, setFilter] = useParam('q')
-  const list = useApi<AclList>(apiPath(['acls'], { q: filter }), { keep: true, everyMs: 10_000 })
+  const [user, setUser] = useParam('user')
+  const needs = useNeedsAlter('managesAccess')
+  const isFiltered = filter + user !== ''
+  const list = useApi<AclList>(apiPath(['acls'], { q: filter, appliesTo: user && `User:${user}` }), {
+    keep: true,
+    everyMs: 10_000,
+  })
   const [open, setOpen] = useState<'create' | AclRow | null>(null)
   const close = () => setOpen(null)
   const create = (
-    <Button changes kind="primary" icon="plus" onClick={() => setOpen('create')}>
+    <Button changes needs={needs} kind="primary" icon="plus" onClick={() => setOpen('create')}>
       Create ACL
     </Button>
   )
@@ -56,6 +63,11 @@ export function Acls() {
           <>
             <div class="toolbar">
               <SearchBox label="Filter by user or resource" value={filter} onChange={setFilter} />
+              {user !== '' && (
+                <Button small icon="close" onClick={() => setUser('')}>
+                  <span class="sr-only">Show all, not only what </span>Applies to <Text value={user} max={24} />
+                </Button>
+              )}
               <span class="push">{create}</span>
             </div>
             {!enforced && <Notice tone="warning">These ACLs are not enforced, because the cluster has no user.</Notice>}
@@ -74,14 +86,14 @@ export function Acls() {
             <Card flush>
               <Table
                 label="ACLs"
-                columns={columnsFor(setOpen)}
+                columns={columnsFor(setOpen, needs)}
                 rows={acls}
                 rowKey={acl => JSON.stringify(acl)}
                 sort="user"
                 urlPrefix=""
                 empty={
-                  <Empty icon={filter ? 'search' : 'shield'} title={filter ? 'No ACL matches' : 'No ACLs yet'}>
-                    {!filter && !openWithoutAcls && 'Only super users may do anything.'}
+                  <Empty icon={isFiltered ? 'search' : 'shield'} title={isFiltered ? 'No ACL matches' : 'No ACLs yet'}>
+                    {!isFiltered && !openWithoutAcls && 'Only super users may do anything.'}
                   </Empty>
                 }
               />
@@ -94,7 +106,7 @@ export function Acls() {
   )
 }
 
-function columnsFor(onDelete: (acl: AclRow) => void): Column<ListedAcl>[] {
+function columnsFor(onDelete: (acl: AclRow) => void, needs: string | false): Column<ListedAcl>[] {
   return [
     {
       id: 'user',
@@ -157,7 +169,9 @@ function columnsFor(onDelete: (acl: AclRow) => void): Column<ListedAcl>[] {
         const label = visible(
           `Delete the ACL: ${permission} ${principal} ${operation} on ${resourceName}`.slice(0, 300),
         )
-        return <Button small changes kind="quiet" icon="trash" label={label} onClick={() => onDelete(acl)} />
+        return (
+          <Button small changes needs={needs} kind="quiet" icon="trash" label={label} onClick={() => onDelete(acl)} />
+        )
       },
     },
   ]

@@ -69,7 +69,7 @@ export function Check() {
   )
 }
 
-function Answer({ allowed, reason, acl }: AclDecision) {
+function Answer({ allowed, reason, acl, hostAcls = [], unknownUser }: AclDecision) {
   const why = {
     'not-enforced': 'ACLs are not enforced, because the cluster has no user.',
     tenant: allowed
@@ -81,13 +81,23 @@ function Answer({ allowed, reason, acl }: AclDecision) {
     'resource-without-acls': allowed
       ? 'The resource has no ACL, and allow.everyone.if.no.acl.found is set.'
       : 'The resource has no ACL, and what no ACL allows is denied.',
+    address: 'These ACLs decide, and a deny overrides every allow. Enter an address to get the answer for it.',
   }[reason]
+  const title = allowed === null ? 'Depends on the address' : allowed ? 'Allowed' : 'Denied'
   return (
     <>
-      <Notice tone={allowed ? 'good' : 'warning'} title={allowed ? 'Allowed' : 'Denied'}>
+      <Notice tone={allowed ? 'good' : 'warning'} title={title}>
         {why}
       </Notice>
+      {hostAcls.map(one => (
+        <AclSentence key={JSON.stringify(one)} acl={one} />
+      ))}
       {acl && <AclSentence acl={acl} />}
+      {unknownUser && (
+        <Notice tone="warning" title="No user with this name is stored.">
+          Check the spelling. The answer holds for a client that gets this name from a token or a certificate.
+        </Notice>
+      )}
     </>
   )
 }

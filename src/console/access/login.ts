@@ -33,7 +33,10 @@ export async function loadSession(signal: AbortSignal): Promise<SessionInfo> {
   // If the session token has changed or expired meanwhile, load again: without a token, a client certificate may
   // identify the user.
   if (sessionToken() !== sent) return loadSession(signal)
-  setSession({ user: info.user, tenant: info.tenant ?? null, readOnlyReason: info.changes.reason })
+  const { user, tenant = null, altersCluster } = info
+  // Only a super user manages sessions.
+  const managesAccess = altersCluster || info.managesSessions
+  setSession({ user, tenant, readOnlyReason: info.changes.reason, altersCluster, managesAccess })
   sessionInfo.set(info)
   return info
 }

@@ -6,7 +6,7 @@ import { apiPath, post } from '../core/api.ts'
 import { count } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
 import { href, useParam } from '../core/router.ts'
-import { useSession, useTenantPrefix } from '../core/session.ts'
+import { useNeedsAlter, useSession, useTenantPrefix } from '../core/session.ts'
 import { visible } from '../core/visible-text.ts'
 import { Badge } from '../ui/badge.tsx'
 import { Button } from '../ui/button.tsx'
@@ -27,6 +27,7 @@ export function Users() {
   const list = useApi<UserList>(apiPath(['users'], { q: filter }), { keep: true, everyMs: 10_000 })
   const [open, setOpen] = useState<Open>(null)
   const { user: self } = useSession()
+  const needs = useNeedsAlter('managesAccess')
   const close = () => setOpen(null)
   const columns: Column<UserRow>[] = [
     {
@@ -64,7 +65,7 @@ export function Users() {
         superUser ? (
           <span class="muted">All</span>
         ) : (
-          <a href={href(['access', 'acls'], { q: `User:${name}` })} class="nowrap">
+          <a href={href(['access', 'acls'], { user: name })} class="nowrap">
             Show ACLs
           </a>
         ),
@@ -78,6 +79,7 @@ export function Users() {
           <Button
             small
             changes
+            needs={needs}
             kind="quiet"
             icon="lock"
             label={`Change the password of ${visible(user.name)}`}
@@ -86,6 +88,7 @@ export function Users() {
           <Button
             small
             changes
+            needs={needs}
             kind="quiet"
             icon="trash"
             label={`Delete ${visible(user.name)}`}
@@ -96,7 +99,7 @@ export function Users() {
     },
   ]
   const create = (
-    <Button changes kind="primary" icon="plus" onClick={() => setOpen({ dialog: 'create' })}>
+    <Button changes needs={needs} kind="primary" icon="plus" onClick={() => setOpen({ dialog: 'create' })}>
       Create user
     </Button>
   )

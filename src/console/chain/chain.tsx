@@ -7,6 +7,7 @@ import type { Chain, ChainNode, ChainPartition, ChainSegment } from '../../serve
 import { apiPath } from '../core/api.ts'
 import { bytes, count, dateTime, plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
+import { useOutdated } from '../core/outdated.ts'
 import { href, setQuery, useParam } from '../core/router.ts'
 import { Badge, NodeChip, nodeColor } from '../ui/badge.tsx'
 import { Button } from '../ui/button.tsx'
@@ -110,13 +111,16 @@ function Writers({ nodes, total }: Chain) {
   )
 }
 
-/** Shows a badge for a node that is down, draining or lost. Renders nothing for a node that is up and active. */
-export function NodeBadge({ up, state }: Pick<ChainNode, 'up' | 'state'>) {
+/** Shows a badge for a node that is down, draining or lost. Renders nothing for one that is known to be up and active. */
+export function NodeBadge({ up, state, removable }: Pick<ChainNode, 'up' | 'state' | 'removable'>) {
+  const isOutdated = useOutdated()
   if (state === 'lost') return <Badge tone="bad">Lost</Badge>
   return (
     <>
       {!up && <Badge tone="bad">Down</Badge>}
-      {state === 'draining' && <Badge tone="warning">Draining</Badge>}
+      {up && isOutdated && <Badge>Last known: up</Badge>}
+      {state === 'draining' &&
+        (removable ? <Badge tone="good">Drained</Badge> : <Badge tone="warning">Draining</Badge>)}
     </>
   )
 }

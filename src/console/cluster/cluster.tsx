@@ -1,6 +1,6 @@
 /** The cluster screen: nodes, under-replicated partitions, the timeline, and the cost of the object store. */
 import { useState } from 'preact/hooks'
-import type { AffectedPartition, Cluster, Nodes } from '../../server/http/cluster/types.ts'
+import type { AffectedPartition, Cluster, Listeners, Nodes } from '../../server/http/cluster/types.ts'
 import { Replicas } from '../chain/picture.tsx'
 import { Timeline } from '../chain/timeline.tsx'
 import { bytes, count, plural, sentence } from '../core/format.ts'
@@ -13,7 +13,7 @@ import { Card, Page } from '../ui/page.tsx'
 import { Loaded } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { Text } from '../ui/text.tsx'
-import { AddNodeDialog, NodeCard } from './nodes.tsx'
+import { AddNodeDialog, NodeCard, removeCommand } from './nodes.tsx'
 import { StoreCostCard } from './store-cost.tsx'
 
 export function ClusterScreen() {
@@ -21,6 +21,7 @@ export function ClusterScreen() {
   const { data } = cluster
   const [isAdding, setAdding] = useState(false)
   const reports = useApi<Nodes>(data ? 'cluster/nodes' : null, { everyMs: 3_000 }).data
+  const listeners = useApi<Listeners>(data ? 'listeners' : null).data
   return (
     <Page
       title="Cluster"
@@ -41,17 +42,25 @@ export function ClusterScreen() {
         )
       }
     >
-      <Loaded from={cluster}>{view => <Members cluster={view} reports={reports} />}</Loaded>
+      <Loaded from={cluster}>{view => <Members cluster={view} reports={reports} listeners={listeners} />}</Loaded>
       <div class="columns cluster-columns">
         <Timeline eventsMax={30} />
         {data && <StoreCostCard />}
       </div>
-      {isAdding && <AddNodeDialog isAlone={data?.nodes.length === 1} onClose={() => setAdding(false)} />}
+      {isAdding && (
+        <AddNodeDialog isAlone={data?.nodes.length === 1} listeners={listeners} onClose={() => setAdding(false)} />
+      )}
     </Page>
   )
 }
 
-function Members({ cluster, reports }: { readonly cluster: Cluster; readonly reports: Nodes | undefined }) {
+interface MembersProps {
+  readonly cluster: Cluster
+  readonly reports: Nodes | undefined
+  readonly listeners: Listeners | undefined
+}
+
+function Members({ cluster, reports, listeners }: MembersProps) {
   const { nodes, drains, notes, affected } = cluster
   return (
     <>
@@ -63,6 +72,7 @@ function Members({ cluster, reports }: { readonly cluster: Cluster; readonly rep
             node={node}
             facts={reports?.nodes.find(({ id }) => id === node.id)?.facts}
             drain={drains.find(drain => drain.node === node.id)}
+            removal={removeCommand(node.id, nodes, listeners)}
             isAlone={nodes.length === 1}
             isStateless={reports?.stateless === true}
           />
@@ -80,10 +90,13 @@ function Repair({ partitions: { total, underReplicated }, missingBytes, affected
     {
       id: 'partition',
       label: 'Partition',
-      cell: ({ topic, partition }) => (
-        <a href={href(['topics', topic, 'chain'], { partition })}>
-          <Text value={`${topic}-${partition}`} />
-        </a>
+      cell: ({ topic, partition, unreadable }) => (
+        <>
+          <a href={href(['topics', topic, 'chain'], { partition })}>
+            <Text value={`${topic}-${partition}`} />
+          </a>{' '}
+          {unreadable && <Badge tone="bad">Cannot be read</Badge>}
+        </>
       ),
     },
     { id: 'leader', label: 'Leader', cell: row => <NodeChip id={row.leader} /> },
@@ -106,7 +119,7 @@ function Repair({ partitions: { total, underReplicated }, missingBytes, affected
   return (
     <Card
       flush
-      title="Under-replicated partitions"
+      title={`${affected[0]?.unreadable ? 'Unreadable and under' : 'Under'}-replicated partitions`}
       subtitle={text}
       actions={
         <span class="repair-meter">

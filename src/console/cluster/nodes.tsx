@@ -1,10 +1,12 @@
 /** The card of each node with its drain controls, and the dialog that explains how to add a node. */
 import { useRef, useState } from 'preact/hooks'
-import type { ClusterNode, Drain, DrainPreview, NodeFacts } from '../../server/http/cluster/types.ts'
+import type { ClusterNode, Drain, DrainPreview, Listeners, NodeFacts } from '../../server/http/cluster/types.ts'
 import { NodeBadge } from '../chain/chain.tsx'
 import { consoleAt, post } from '../core/api.ts'
 import { byteRate, bytes, count, duration, percent, plural, sentence } from '../core/format.ts'
 import { useAction, useApi } from '../core/load.ts'
+import { useNeedsAlter } from '../core/session.ts'
+import { shellWord } from '../overview/first-lines.ts'
 import { Badge, Meter, NodeChip, nodeColor } from '../ui/badge.tsx'
 import { Button, CodeBlock } from '../ui/button.tsx'
 import { ConfirmDialog, Dialog } from '../ui/dialog.tsx'
@@ -21,6 +23,8 @@ export interface NodeCardProps {
    */
   readonly facts: NodeFacts | null | undefined
   readonly drain: Drain | undefined
+  /** The command that removes the node. */
+  readonly removal: string
   readonly isAlone: boolean
   /** Whether the node is stateless, so that its disk is only a cache. */
   readonly isStateless: boolean
@@ -28,8 +32,9 @@ export interface NodeCardProps {
 
 const drainPath = (id: number) => `cluster/nodes/${id}/drain`
 
-export function NodeCard({ node, facts: reported, drain, isAlone, isStateless }: NodeCardProps) {
-  const { id, up, controller, voter, rack, roles, doors, leads, copies, behind, behindBytes } = node
+export function NodeCard({ node, facts: reported, drain, removal, isAlone, isStateless }: NodeCardProps) {
+  const { id, up, controller, voter, rack, roles, doors, leads } = node
+  const needs = useNeedsAlter('altersCluster')
   const [isAsking, setAsking] = useState(false)
   const facts = up ? reported : null
   const role = [...roles, ...(isAlone ? [] : [voter ? 'voter' : 'learner'])].join(', ')
@@ -39,7 +44,7 @@ export function NodeCard({ node, facts: reported, drain, isAlone, isStateless }:
         <NodeChip id={id} hollow={!up} />
         <h2>{isAlone ? 'Standalone broker' : `Node ${id}`}</h2>
         {controller && !isAlone && <Badge tone="info">Controller</Badge>}
-        <NodeBadge {...node} />
+        <NodeBadge {...node} removable={drain?.removable === true} />
         {up && facts === null && (
           <Badge tone="warning" title="It does not respond.">
             No report
@@ -47,7 +52,7 @@ export function NodeCard({ node, facts: reported, drain, isAlone, isStateless }:
         )}
         {!isAlone && drain === undefined && (
           <span class="push">
-            <Button small changes label={`Drain node ${id}`} onClick={() => setAsking(true)}>
+            <Button small changes needs={needs} label={`Drain node ${id}`} onClick={() => setAsking(true)}>
               Drain
             </Button>
           </span>
@@ -74,9 +79,7 @@ export function NodeCard({ node, facts: reported, drain, isAlone, isStateless }:
               ]),
           ['Roles', role],
           ...(rack === null ? [] : [['Rack', <Text value={rack} max={100} />] as const]),
-          ...(isAlone || isStateless
-            ? []
-            : [['Replicas', up ? <Behind {...{ copies, behind, behindBytes }} /> : '–'] as const]),
+          ...(isAlone || isStateless ? [] : [['Replicas', up ? <Copies node={node} drain={drain} /> : '–'] as const]),
           ['Memory', bytes(facts?.memoryBytes)],
           ['Running', facts ? `${duration(facts.uptimeSeconds * 1000)}, version ${facts.version}` : '–'],
         ]}
@@ -84,13 +87,21 @@ export function NodeCard({ node, facts: reported, drain, isAlone, isStateless }:
       {!up && drain === undefined && (
         <div class="node-drain">
           <p>If the node and its disk are lost for good, this command removes it:</p>
-          <CodeBlock code={`tidelog cluster remove ${id} --dead`} />
+          <CodeBlock code={`${removal} --dead`} />
         </div>
       )}
-      {drain && <DrainProgress drain={drain} />}
+      {drain && <DrainProgress drain={drain} removal={removal} />}
       {isAsking && <DrainDialog node={node} onClose={() => setAsking(false)} />}
     </section>
   )
+}
+
+/** It names a node that stays, because the command would otherwise go to a broker on the operator's own machine. */
+export function removeCommand(id: number, nodes: readonly ClusterNode[], info: Listeners | undefined): string {
+  const [other = 'HOST:PORT'] = nodes.flatMap(node => (node.id !== id && node.up ? (node.doors['kafka'] ?? []) : []))
+  const [listener] = info?.listeners ?? []
+  const login = listener && (listener.tls || listener.mechanisms.length > 0) ? ' --client-config FILE' : ''
+  return `${info?.command ?? 'tidelog'} cluster remove ${id} -b ${shellWord(other)}${login}`
 }
 
 function Figure({ label, value }: { readonly label: string; readonly value: string }) {
@@ -102,7 +113,12 @@ function Figure({ label, value }: { readonly label: string; readonly value: stri
   )
 }
 
-function Behind({ copies, behind, behindBytes }: Pick<ClusterNode, 'copies' | 'behind' | 'behindBytes'>) {
+/** `copies` counts the partitions that are written to a node, which a drain ends long before the node is empty. */
+function Copies({ node: { copies, behind, behindBytes }, drain }: Pick<NodeCardProps, 'node' | 'drain'>) {
+  if (drain !== undefined) {
+    const left = drain.openSegments + drain.segmentsToCopy
+    return <>{left === 0 ? 'none that the cluster needs' : `${plural(left, 'segment')} still needed`}</>
+  }
   return (
     <>
       {count(copies)}
@@ -165,7 +181,14 @@ function DrainDialog({ node: { id, leads }, onClose }: { readonly node: ClusterN
   )
 }
 
-export function AddNodeDialog({ isAlone, onClose }: { readonly isAlone: boolean; readonly onClose: () => void }) {
+interface AddNodeProps {
+  readonly isAlone: boolean
+  readonly listeners: Listeners | undefined
+  readonly onClose: () => void
+}
+
+export function AddNodeDialog({ isAlone, listeners, onClose }: AddNodeProps) {
+  const start = `${listeners?.command ?? 'tidelog'} start --join ${shellWord(listeners?.peer ?? 'NODE:9093')}`
   return (
     <Dialog title="Add a node" onClose={onClose}>
       {isAlone && (
@@ -178,7 +201,7 @@ export function AddNodeDialog({ isAlone, onClose }: { readonly isAlone: boolean;
         Start the new node with an empty data directory, the cluster's secret, and the inter-node address of a running
         node:
       </p>
-      <CodeBlock code="tidelog start --join NODE:9093 --cluster-secret-file FILE --data-dir FOLDER" />
+      <CodeBlock code={`${start} --cluster-secret-file FILE --data-dir FOLDER`} />
       <p class="muted">
         Add the listener and security options of the other nodes. The new node appears here, and takes its share of new
         records within seconds. See "Add a node" in docs/cluster.md.
@@ -187,7 +210,8 @@ export function AddNodeDialog({ isAlone, onClose }: { readonly isAlone: boolean;
   )
 }
 
-function DrainProgress({ drain }: { readonly drain: Drain }) {
+function DrainProgress({ drain, removal }: { readonly drain: Drain; readonly removal: string }) {
+  const needs = useNeedsAlter('altersCluster')
   const { node, state, leads, openSegments, segmentsToCopy, bytesToCopy, obstacles, removable } = drain
   const { run, isBusy, problem } = useAction()
   // The cluster reports only the drain's remaining segments, so progress is measured against the highest count that
@@ -215,7 +239,7 @@ function DrainProgress({ drain }: { readonly drain: Drain }) {
         label={`Drain: ${plural(left, 'segment')} left`}
       />
       <p role="status">{text}</p>
-      {removable && <CodeBlock code={`tidelog cluster remove ${node}`} />}
+      {removable && <CodeBlock code={removal} />}
       {obstacles.map(({ message, topics }) => (
         <p class="toned tone-warning">
           <Text value={sentence(`${message}${topics.length > 0 ? ` (${topics.slice(0, 3).join(', ')})` : ''}`)} />
@@ -224,7 +248,7 @@ function DrainProgress({ drain }: { readonly drain: Drain }) {
       <ProblemNotice problem={problem} />
       {state === 'draining' && (
         <div>
-          <Button small changes busy={isBusy} onClick={() => run(cancel)}>
+          <Button small changes needs={needs} busy={isBusy} onClick={() => run(cancel)}>
             Cancel the drain
           </Button>
         </div>

@@ -8,12 +8,23 @@ export interface Session {
   readonly tenant: string | null
   /** A sentence that says why changes are not allowed. Null if they are. */
   readonly readOnlyReason: string | null
+  readonly altersCluster: boolean
+  /** Whether the user may change users and ACLs, which a tenant's super user may inside the tenant. */
+  readonly managesAccess: boolean
 }
 
-const session = new ObservableStore<Session>({ user: null, tenant: null, readOnlyReason: null })
+const session = new ObservableStore<Session>({
+  user: null,
+  tenant: null,
+  readOnlyReason: null,
+  altersCluster: false,
+  managesAccess: false,
+})
 
 export const setSession = (value: Session): void => session.set(value)
 export const useSession = (): Session => useStore(session)
+/** The `needs` of a button that changes the nodes, or the users and ACLs. */
+export const useNeedsAlter = (may: 'altersCluster' | 'managesAccess') => !useSession()[may] && 'Alter on the cluster'
 /** What the names of the user's tenant begin with: a dot follows it in topics and groups, and a slash in users. */
 export function useTenantPrefix(separator: '.' | '/'): string {
   const { tenant } = useSession()

@@ -27,7 +27,8 @@ export interface TopicTab {
   readonly id: string
   readonly label: string
   readonly order: number
-  readonly component: ComponentType<{ readonly topic: string; readonly mayProduce: boolean }>
+  /** `mayProduce` is null for a topic to which no client can write. */
+  readonly component: ComponentType<{ readonly topic: string; readonly mayProduce: boolean | null }>
 }
 
 export interface Subject {

@@ -1,10 +1,11 @@
-/** The frame around every screen: navigation, the banner for an unreachable node, and the choice of screen by URL. */
+/** The frame around every screen: navigation, the banner for what may be outdated, and the choice of screen by URL. */
 import { Fragment } from 'preact'
 import { useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { Listeners } from '../../server/http/cluster/types.ts'
 import { consoleAt, problemOf, refresh, unreachableSinceMs } from '../core/api.ts'
 import { zonedTime } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
+import { lacksController, useOutdated } from '../core/outdated.ts'
 import { href, match, usePlace } from '../core/router.ts'
 import { useSession } from '../core/session.ts'
 import { useStore } from '../core/store.ts'
@@ -34,6 +35,7 @@ function Frame() {
   const { segments } = usePlace()
   const [showsHelp, setShowsHelp] = useState(false)
   useShortcuts(() => setShowsHelp(true))
+  const isOutdated = useOutdated()
   const main = useRef<HTMLElement>(null)
   // The first two segments of the URL path identify the screen. A third only selects one of the screen's tabs.
   const shown = href(segments.slice(0, 2))
@@ -47,7 +49,7 @@ function Frame() {
   return (
     <div class="frame">
       <Sidebar onSkip={() => main.current?.focus()} onHelp={() => setShowsHelp(true)} />
-      <main ref={main} tabIndex={-1}>
+      <main ref={main} tabIndex={-1} class={isOutdated ? 'outdated' : undefined}>
         <ConnectionBanner />
         <CurrentScreen key={shown} />
       </main>
@@ -98,9 +100,14 @@ function Sidebar({ onSkip, onHelp }: { readonly onSkip: () => void; readonly onH
 
 function ConnectionBanner() {
   const sinceMs = useStore(unreachableSinceMs)
-  // Load the other nodes' addresses in advance, while this node still responds.
-  const others = useApi<Listeners>('listeners', { everyMs: 60_000 }).data?.otherNodes ?? []
-  if (sinceMs === null) return null
+  // This poll covers the screens that have none. It also gets the other nodes' addresses while this node still responds.
+  const { otherNodes: others = [], isCurrent = true } = useApi<Listeners>('listeners', { everyMs: 3_000 }).data ?? {}
+  useLayoutEffect(() => lacksController.set(!isCurrent), [isCurrent])
+  if (sinceMs === null && isCurrent) return null
+  const title =
+    sinceMs === null
+      ? 'This node has no contact with a controller.'
+      : `This node has not responded since ${zonedTime(sinceMs)}.`
   const retry = (
     <Button small icon="retry" onClick={refresh}>
       Try now
@@ -108,7 +115,7 @@ function ConnectionBanner() {
   )
   return (
     <div class="banner">
-      <Notice tone="bad" title={`This node has not responded since ${zonedTime(sinceMs)}.`} action={retry}>
+      <Notice tone="bad" title={title} action={retry}>
         What you see may be out of date.{others.length > 0 && ' Open the console of another node:'}
         {others.slice(0, 5).map(({ id, http }) => (
           <Fragment key={id}>

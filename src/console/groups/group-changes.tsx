@@ -10,7 +10,7 @@ import { useLoad } from '../core/load.ts'
 import { href, navigate } from '../core/router.ts'
 import type { GroupDialogProps } from '../queues/job-changes.tsx'
 import { ConfirmDialog } from '../ui/dialog.tsx'
-import { Figure } from '../ui/figure.tsx'
+import { Figure, None } from '../ui/figure.tsx'
 import { Select } from '../ui/form.tsx'
 import { LogBar, longestOf } from '../ui/lag.tsx'
 import { Loaded, Notice } from '../ui/state.tsx'
@@ -80,6 +80,7 @@ export function ResetDialog({ group, onClose }: GroupDialogProps) {
                 />
               </div>
               <p aria-live="polite">{type === 'share' ? queueEffect : effectOf(moves)}</p>
+              {query?.['to'] === 'shift' && !query['partitions'] && <Unshifted group={group} topic={topic} />}
             </>
           )}
         </Loaded>
@@ -88,12 +89,26 @@ export function ResetDialog({ group, onClose }: GroupDialogProps) {
   )
 }
 
+function Unshifted({ group, topic }: { readonly group: GroupDetails; readonly topic: string }) {
+  const chosen = group.topics.filter(one => topic === '' || one.topic === topic)
+  const { length } = chosen.flatMap(({ positions }) => positions.filter(({ offset }) => offset === null))
+  if (length === 0) return null
+  const rest = length === 1 ? 'stays as it is' : 'stay as they are'
+  return (
+    <Notice tone="warning">
+      {plural(length, 'partition has', 'partitions have')} no committed offset to shift, and {rest}.
+    </Notice>
+  )
+}
+
 const queueEffect =
   'Jobs before the new positions will never be delivered. All others will be, also those that were accepted or are dead. Stop the workers first.'
 
+/** The records that a move passes. Without a committed offset, the group may not have read any. */
+const stepOf = ({ from, to, start }: Move) => to - Math.max(from ?? start, start)
+
 function effectOf(moves: readonly Move[]): string {
-  const sum = (sign: number) =>
-    moves.reduce((all, { from, to, start }) => all + Math.max(sign * (to - Math.max(from ?? to, start)), 0), 0)
+  const sum = (sign: number) => moves.reduce((all, move) => all + Math.max(sign * stepOf(move), 0), 0)
   const [again, skipped] = [sum(-1), sum(1)]
   const effects = [
     again > 0 && `read ${plural(again, 'record')} again`,
@@ -117,7 +132,12 @@ const moveColumns = (longest: number): Column<Move>[] => [
     wideOnly: true,
     cell: move => <LogBar {...move} offset={move.to} former={move.from} longest={longest} />,
   },
-  { id: 'from', label: 'From', numeric: true, cell: ({ from }) => <Figure value={from} /> },
+  {
+    id: 'from',
+    label: 'From',
+    numeric: true,
+    cell: ({ from }) => (from === null ? <None /> : <Figure value={from} />),
+  },
   { id: 'to', label: 'To', numeric: true, cell: ({ to }) => <strong>{count(to)}</strong> },
   {
     id: 'by',
@@ -125,6 +145,12 @@ const moveColumns = (longest: number): Column<Move>[] => [
     numeric: true,
     wideOnly: true,
     cell: ({ from, to }) => <Figure value={from === null ? null : to - from} as={signed} />,
+  },
+  {
+    id: 'skips',
+    label: 'Skips',
+    numeric: true,
+    cell: move => <Figure value={Math.max(stepOf(move), 0)} tone="warning" />,
   },
 ]
 

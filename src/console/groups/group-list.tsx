@@ -2,6 +2,7 @@
 import type { ComponentChildren } from 'preact'
 import type { GroupLag, GroupSummaries } from '../../services/gateway/admin/types.ts'
 import { plural } from '../core/format.ts'
+import { useOutdated } from '../core/outdated.ts'
 import { href, navigate, type Query, useParam } from '../core/router.ts'
 import { useMaySee } from '../core/session.ts'
 import { jobColumns } from '../queues/jobs.tsx'
@@ -147,6 +148,8 @@ const stateTones: Readonly<Record<string, Tone>> = { Stable: 'good', Empty: 'neu
 /** Shows a group state in plain words: `PreparingRebalance` becomes "preparing rebalance". */
 export function State({ of }: { readonly of: Pick<Row, 'type' | 'state' | 'jobs' | 'isPaused'> }) {
   const { type, state, jobs, isPaused } = of
+  // A node that is cut off loses the group's members, which go on at another coordinator.
+  if (useOutdated()) return <Badge>not known</Badge>
   if (isPaused)
     return (
       <Badge tone="warning" dot>

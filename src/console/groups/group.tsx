@@ -6,7 +6,7 @@ import { apiPath } from '../core/api.ts'
 import { count, plural } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
 import { href, type Params, usePlace } from '../core/router.ts'
-import { type GroupDialogProps, PauseDialog, ResumeDialog } from '../queues/job-changes.tsx'
+import { type GroupDialogProps, needsRead, PauseDialog, ResumeDialog } from '../queues/job-changes.tsx'
 import { DeadTab, DelayedTab, HistoryTab, LockedTab, ReadyTab } from '../queues/job-lists.tsx'
 import { FindTab } from '../queues/job-search.tsx'
 import { JobFigures, jobColumns, LastError } from '../queues/jobs.tsx'
@@ -15,7 +15,7 @@ import { SchedulesTab } from '../queues/schedules.tsx'
 import { Badge } from '../ui/badge.tsx'
 import { Button } from '../ui/button.tsx'
 import { Figure, None } from '../ui/figure.tsx'
-import { behind, LagRecords, LagTime, LogBar, lagTone, longestOf, QueueBar } from '../ui/lag.tsx'
+import { behind, Incomplete, LagRecords, LagTime, LogBar, lagTone, longestOf, QueueBar } from '../ui/lag.tsx'
 import { Pages, usePage } from '../ui/listing.tsx'
 import { Card, Page, Stat, Stats, Tabs } from '../ui/page.tsx'
 import { Empty, Loaded, Notice } from '../ui/state.tsx'
@@ -108,7 +108,16 @@ function Figures({ group }: Shown) {
   const partitions = group.topics.reduce((sum, { positions }) => sum + positions.length, 0)
   return (
     <Stats>
-      <Stat label="Lag" value={count(group.lag)} tone={lagTone(group)} note="records to read" />
+      <Stat
+        label="Lag"
+        value={
+          <>
+            {count(group.lag)} <Incomplete of={group} />
+          </>
+        }
+        tone={lagTone(group)}
+        note="records to read"
+      />
       <Stat label="Behind" value={behind(group)} tone={lagTone(group)} note="age of the oldest" />
       <Stat
         label="Members"
@@ -128,26 +137,29 @@ function Changes({ group }: Shown) {
   const [open, setOpen] = useState<{ Dialog: ComponentType<GroupDialogProps> } | null>(null)
   return (
     <>
-      {group.type === 'share' && group.may.pause && (
+      {group.type === 'share' && (
         <Button
           kind={group.isPaused ? 'primary' : 'plain'}
           icon={group.isPaused ? 'play' : 'pause'}
           changes
+          needs={!group.may.pause && 'AlterConfigs on the group'}
           onClick={() => setOpen({ Dialog: group.isPaused ? ResumeDialog : PauseDialog })}
         >
           {group.isPaused ? 'Resume' : 'Pause'}
         </Button>
       )}
-      {group.may.read && (
-        <Button icon="clock" changes onClick={() => setOpen({ Dialog: ResetDialog })}>
-          Reset
-        </Button>
-      )}
-      {group.may.delete && (
-        <Button kind="danger" icon="trash" changes onClick={() => setOpen({ Dialog: DeleteGroupDialog })}>
-          Delete
-        </Button>
-      )}
+      <Button icon="clock" changes needs={needsRead(group)} onClick={() => setOpen({ Dialog: ResetDialog })}>
+        Reset
+      </Button>
+      <Button
+        kind="danger"
+        icon="trash"
+        changes
+        needs={!group.may.delete && 'Delete on the group'}
+        onClick={() => setOpen({ Dialog: DeleteGroupDialog })}
+      >
+        Delete
+      </Button>
       {open && <open.Dialog group={group} onClose={() => setOpen(null)} />}
     </>
   )
@@ -191,7 +203,13 @@ function Positions({ of, members }: { readonly of: TopicPositions; readonly memb
   )
   const ofConsumers: Column<Position>[] = [
     { id: 'end', label: 'End', numeric: true, wideOnly: true, cell: ({ end }) => <Figure value={end} /> },
-    { id: 'lag', label: 'Lag', numeric: true, sortBy: ({ lag }) => lag, cell: row => <LagRecords of={row} /> },
+    {
+      id: 'lag',
+      label: 'Lag',
+      numeric: true,
+      sortBy: row => row.lag ?? row.recordsWithoutCommit,
+      cell: row => <PartitionLag of={row} />,
+    },
     {
       id: 'behind',
       label: 'Behind',
@@ -238,6 +256,7 @@ function Positions({ of, members }: { readonly of: TopicPositions; readonly memb
           command line and the metrics count these records as lag.
         </Notice>
       )}
+      <WithoutCommit of={of} />
       {problem && (
         <Notice tone="warning">
           <Text value={problem} />
@@ -254,15 +273,38 @@ function Positions({ of, members }: { readonly of: TopicPositions; readonly memb
   )
 }
 
+function WithoutCommit({ of: { positions } }: { readonly of: TopicPositions }) {
+  const lacking = positions.filter(({ recordsWithoutCommit }) => recordsWithoutCommit)
+  if (lacking.length === 0) return null
+  const records = plural(
+    lacking.reduce((sum, one) => sum + (one.recordsWithoutCommit ?? 0), 0),
+    'record',
+  )
+  const numbers = rangesOf(lacking.map(({ partition }) => partition))
+  const where = lacking.length === 1 ? `partition ${numbers}, which has` : `partitions ${numbers}, which have`
+  return (
+    <Notice tone="warning" title={`The group has no committed offset in ${where} ${records}.`}>
+      The lag leaves them out. A consumer may fail on the first record, or may have started at the end.
+    </Notice>
+  )
+}
+
+function PartitionLag({ of }: { readonly of: Position }) {
+  if (!of.recordsWithoutCommit) return <LagRecords of={of} />
+  return <span class="toned tone-warning nowrap">up to {count(of.recordsWithoutCommit)}</span>
+}
+
 /** Shows the offset as a link to the record that the group will consume next. */
-function Offset({ topic, of: { partition, offset, start, end } }: { readonly topic: string; readonly of: Position }) {
-  if (offset === null || start === null || end === null || offset >= end) return <Figure value={offset} />
+function Offset({ topic, of }: { readonly topic: string; readonly of: Position }) {
+  const { partition, offset, start, end } = of
+  const next = of.recordsWithoutCommit ? start : offset
+  if (next === null || start === null || end === null || next >= end) return <Figure value={offset} />
   return (
     <a
-      href={href(['topics', topic, 'records'], { partition, offset: Math.max(offset, start), order: 'oldest' })}
+      href={href(['topics', topic, 'records'], { partition, offset: Math.max(next, start), order: 'oldest' })}
       title="Show the next records"
     >
-      {count(offset)}
+      {offset === null ? 'none' : count(offset)}
     </a>
   )
 }

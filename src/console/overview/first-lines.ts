@@ -53,7 +53,7 @@ export function firstLines(tool: Tool, { listener, pageHost, user, command, pref
     fromVariable('ssl.key.location', 'KEY_FILE', 'its private key')
   }
   const host = listener.host ?? pageHost.replace(/^\[|\]$/g, '')
-  const address = quoted(`${host.includes(':') ? `[${host}]` : host}:${port}`)
+  const address = shellWord(`${host.includes(':') ? `[${host}]` : host}:${port}`)
   const record = `echo 'the sea is calm tonight' |`
   if (tool === 'kcat') {
     const options = settings.map(setting => ` \\\n  -X "${setting}"`).join('')
@@ -70,4 +70,4 @@ export function firstLines(tool: Tool, { listener, pageHost, user, command, pref
   }
 }
 
-const quoted = (word: string) => (/^[\w.:-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`)
+export const shellWord = (word: string) => (/^[\w.:-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`)

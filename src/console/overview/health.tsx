@@ -1,7 +1,10 @@
 /** The health card: a one-sentence summary, then each problem and each note. */
 import type { ComponentChildren } from 'preact'
 import type { Finding, HealthStatus } from '../../server/http/cluster/types.ts'
+import { unreachableSinceMs } from '../core/api.ts'
 import { sentence } from '../core/format.ts'
+import { lacksController } from '../core/outdated.ts'
+import { useStore } from '../core/store.ts'
 import { Icon } from '../ui/icon.tsx'
 import { Text } from '../ui/text.tsx'
 
@@ -9,6 +12,7 @@ const looks = {
   healthy: { tone: 'good', title: 'Healthy' },
   degraded: { tone: 'warning', title: 'Degraded' },
   failing: { tone: 'bad', title: 'Failing' },
+  unknown: { tone: 'neutral', title: 'Not known' },
 } as const
 
 export interface HealthProps {
@@ -21,16 +25,19 @@ export interface HealthProps {
 }
 
 export function HealthCard({ status, problems, notes, nodeCount, action }: HealthProps) {
-  const { tone, title } = looks[status]
+  const isUnreachable = useStore(unreachableSinceMs) !== null
+  // A node without a controller soon reports a problem itself, which says more.
+  const isUnknown = (useStore(lacksController) && status === 'healthy') || isUnreachable
+  const { tone, title } = looks[isUnknown ? 'unknown' : status]
   return (
     <section class={`health tone-${tone}`} aria-label="Health">
       <span class="health-icon">
-        <Icon name={tone} />
+        <Icon name={tone === 'neutral' ? 'info' : tone} />
       </span>
       <div class="health-text">
         <div role="status">
           <h2>{title}</h2>
-          <p class="muted">{summaryOf(status, nodeCount)}</p>
+          <p class="muted">{isUnknown ? `The last report was “${status}”.` : summaryOf(status, nodeCount)}</p>
         </div>
         {problems.length + notes.length > 0 && (
           <ul>

@@ -1,10 +1,10 @@
 /** The groups and queues that are furthest behind. */
 import type { GroupSummaries } from '../../services/gateway/admin/types.ts'
-import { count, duration } from '../core/format.ts'
 import { useSummary } from '../core/load.ts'
 import { href } from '../core/router.ts'
 import { useMaySee } from '../core/session.ts'
 import { Members } from '../ui/figure.tsx'
+import { LagRecords, LagTime } from '../ui/lag.tsx'
 import { Card } from '../ui/page.tsx'
 import { Loaded } from '../ui/state.tsx'
 import { type Column, Table } from '../ui/table.tsx'
@@ -22,8 +22,8 @@ const columns: Column<GroupSummaries['groups'][number]>[] = [
     ),
   },
   { id: 'members', label: 'Members', numeric: true, wideOnly: true, cell: group => <Members of={group} /> },
-  { id: 'lag', label: 'Records', numeric: true, cell: ({ lag }) => count(lag) },
-  { id: 'time', label: 'Behind', numeric: true, cell: ({ lagSeconds }) => duration(lagSeconds && lagSeconds * 1000) },
+  { id: 'lag', label: 'Records', numeric: true, cell: group => <LagRecords of={group} /> },
+  { id: 'time', label: 'Behind', numeric: true, cell: group => <LagTime of={group} /> },
 ]
 
 export function LaggingGroups() {

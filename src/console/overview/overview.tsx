@@ -4,6 +4,7 @@ import type { Health } from '../../server/http/cluster/types.ts'
 import { Timeline } from '../chain/timeline.tsx'
 import { byteRate, count, plural, rate, unknown } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
+import { useOutdated } from '../core/outdated.ts'
 import { href } from '../core/router.ts'
 import { FindRecord } from '../records/find.tsx'
 import { Page, Stat, Stats } from '../ui/page.tsx'
@@ -44,7 +45,7 @@ function Traffic({ topics, partitions, nodes, problems }: Health) {
   const current = history.data?.current
   // Without a current controller the count of live nodes is stale, because only the controller detects that a node is
   // down.
-  const isStale = problems.some(({ code }) => code === 'NO_QUORUM' || code === 'METADATA_BEHIND')
+  const isStale = useOutdated() || problems.some(({ code }) => code === 'NO_QUORUM' || code === 'METADATA_BEHIND')
   const note = current === null && 'not reported by every node'
   return (
     <>
@@ -54,7 +55,7 @@ function Traffic({ topics, partitions, nodes, problems }: Health) {
           <Stat
             label="Nodes up"
             value={`${isStale ? unknown : nodes.up} of ${nodes.total}`}
-            note={isStale && 'not known without a controller'}
+            note={isStale && 'not known now'}
             tone={isStale || nodes.up < nodes.total ? 'bad' : undefined}
           />
         )}

@@ -6,7 +6,7 @@ import { setQuery } from '../core/router.ts'
 import { ConfirmDialog, FormDialog } from '../ui/dialog.tsx'
 import { Facts } from '../ui/page.tsx'
 import { toast } from '../ui/toast.tsx'
-import { Bytes, RecordLink } from './job-table.tsx'
+import { Bytes, labelsOf, RecordLink } from './job-table.tsx'
 
 export interface GroupDialogProps {
   readonly group: GroupDetails
@@ -18,7 +18,14 @@ interface QueueDialogProps {
   readonly onClose: () => void
 }
 
-type Job = Pick<DeadJob, 'topic' | 'partition' | 'offset' | 'value'>
+export interface NamedJob
+  extends Pick<DeadJob, 'topic' | 'partition' | 'offset' | 'value'>,
+    Partial<Pick<DeadJob, 'id' | 'name'>> {
+  readonly letter?: DeadJob['letter'] | undefined
+}
+
+/** The `needs` of a button that changes a group's positions or jobs. */
+export const needsRead = ({ may }: GroupDetails) => !(may.read && may.readTopic) && 'Read on the group and on its topic'
 
 export function PauseDialog({ group: { id }, onClose }: GroupDialogProps) {
   const pause = async () => {
@@ -52,7 +59,7 @@ const whyNotCancelled: Readonly<Record<string, string>> = {
   finished: 'the job is already finished or cancelled',
 }
 
-export function CancelDialog({ queue, job, onClose }: QueueDialogProps & { readonly job: Job }) {
+export function CancelDialog({ queue, job, onClose }: QueueDialogProps & { readonly job: NamedJob }) {
   const cancel = async () => {
     const { topic, partition, offset } = job
     const { outcome } = await post<{ outcome: string }>(apiPath(['groups', queue, 'cancel']), {
@@ -77,7 +84,7 @@ export function CancelDialog({ queue, job, onClose }: QueueDialogProps & { reado
   )
 }
 
-export function PromoteDialog({ queue, job, onClose }: QueueDialogProps & { readonly job: Job }) {
+export function PromoteDialog({ queue, job, onClose }: QueueDialogProps & { readonly job: NamedJob }) {
   const promote = async () => {
     const { topic, partition, offset } = job
     const { outcome } = await post<{ outcome: string }>(apiPath(['groups', queue, 'promote']), {
@@ -101,7 +108,7 @@ interface Retried {
   readonly skipped: number
 }
 
-export function RetryDialog({ queue, job, onClose }: QueueDialogProps & { readonly job: DeadJob }) {
+export function RetryDialog({ queue, job, onClose }: QueueDialogProps & { readonly job: NamedJob }) {
   const retry = async () => {
     const { topic, partition, offset, letter } = job
     const body = { job: { topic, partition, offset }, letter }
@@ -117,10 +124,11 @@ export function RetryDialog({ queue, job, onClose }: QueueDialogProps & { readon
   )
 }
 
-function JobFacts({ job }: { readonly job: Job }) {
+function JobFacts({ job }: { readonly job: NamedJob }) {
   return (
     <Facts
       facts={[
+        ...labelsOf(job),
         ['Job', <RecordLink key="job" topic={job.topic} at={job} />],
         ['Value', <Bytes key="value" of={job.value} whole />],
       ]}
@@ -149,7 +157,7 @@ export function RetryAllDialog({ queue, onClose }: QueueDialogProps) {
   )
 }
 
-export function DiscardDialog({ queue, job, onClose }: QueueDialogProps & { readonly job: DeadJob | 'all' }) {
+export function DiscardDialog({ queue, job, onClose }: QueueDialogProps & { readonly job: NamedJob | 'all' }) {
   const discard = async () => {
     const body =
       job === 'all'

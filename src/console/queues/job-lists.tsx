@@ -21,7 +21,8 @@ import { Card } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/state.tsx'
 import type { Column } from '../ui/table.tsx'
 import { Ago, Text } from '../ui/text.tsx'
-import { CancelDialog, DiscardDialog, RetryAllDialog, RetryDialog } from './job-changes.tsx'
+import { CancelDialog, DiscardDialog, needsRead, RetryAllDialog, RetryDialog } from './job-changes.tsx'
+import { JobSearch } from './job-search.tsx'
 import { ErrorLine, JobTable, nameOf, placeKey, RecordLink } from './job-table.tsx'
 import { useQueueTopic } from './queue-topic.tsx'
 
@@ -49,12 +50,12 @@ function Unfinished({ group, state }: Shown & { readonly state: keyof typeof wor
   if (topic === null) return choice
   const { until, about } = words[state]
   const cancel = (job: ListedJob) =>
-    state !== 'locked' &&
-    group.may.read && (
+    state !== 'locked' && (
       <Button
         kind="quiet"
         small
         changes
+        needs={needsRead(group)}
         icon="trash"
         label={`Cancel ${nameOf(job)}`}
         onClick={() => setCancelling({ ...job, topic })}
@@ -102,54 +103,42 @@ export function DeadTab({ group }: Shown) {
       </Card>
     )
   }
-  const actions = (job: DeadJob) =>
-    may.read && (
-      <>
-        <Button
-          kind="quiet"
-          small
-          changes
-          icon="retry"
-          label={`Retry ${nameOf(job)}`}
-          onClick={() => setRetrying(job)}
-        />
-        <Button
-          kind="quiet"
-          small
-          changes
-          icon="trash"
-          label={`Discard ${nameOf(job)}`}
-          onClick={() => setDiscarding(job)}
-        />
-      </>
-    )
+  const needs = needsRead(group)
+  const actions = (job: DeadJob) => (
+    <>
+      <Button
+        kind="quiet"
+        small
+        changes
+        needs={needs}
+        icon="retry"
+        label={`Retry ${nameOf(job)}`}
+        onClick={() => setRetrying(job)}
+      />
+      <Button
+        kind="quiet"
+        small
+        changes
+        needs={needs}
+        icon="trash"
+        label={`Discard ${nameOf(job)}`}
+        onClick={() => setDiscarding(job)}
+      />
+    </>
+  )
   const close = () => setRetrying(null)
   return (
     <>
       <div class="toolbar">
-        <span class="muted">
-          Dead jobs that can be retried.
-          {may.seeLetters && (
-            <>
-              {' '}
-              They are stored in{' '}
-              <a href={href(['topics', deadLetterTopic])}>
-                <Text value={deadLetterTopic} />
-              </a>
-              .
-            </>
-          )}
+        <JobSearch group={group} />
+        <span class="push chips">
+          <Button icon="trash" changes needs={needs} onClick={() => setDiscarding('all')}>
+            Discard dead jobs
+          </Button>
+          <Button kind="primary" icon="retry" changes needs={needs} onClick={() => setRetrying('all')}>
+            Retry dead jobs
+          </Button>
         </span>
-        {may.read && (
-          <span class="push chips">
-            <Button icon="trash" changes onClick={() => setDiscarding('all')}>
-              Discard dead jobs
-            </Button>
-            <Button kind="primary" icon="retry" changes onClick={() => setRetrying('all')}>
-              Retry dead jobs
-            </Button>
-          </span>
-        )}
       </div>
       <Loaded from={loading}>
         {page => (
@@ -179,6 +168,19 @@ export function DeadTab({ group }: Shown) {
           />
         )}
       </Loaded>
+      <p class="muted small">
+        Dead jobs that can be retried.
+        {may.seeLetters && (
+          <>
+            {' '}
+            They are stored in{' '}
+            <a href={href(['topics', deadLetterTopic])}>
+              <Text value={deadLetterTopic} />
+            </a>
+            .
+          </>
+        )}
+      </p>
       {discarding && <DiscardDialog queue={id} job={discarding} onClose={() => setDiscarding(null)} />}
       {retrying === 'all' && <RetryAllDialog queue={id} onClose={close} />}
       {retrying !== 'all' && retrying && <RetryDialog queue={id} job={retrying} onClose={close} />}

@@ -55,7 +55,8 @@ export function JobTable<Job extends Shown>(props: JobTableProps<Job>) {
     opened === keyOf(job) && <Facts facts={[...facts(job), ...labelsOf(job), ...contentOf(job)]} />
   // Many queues use neither names nor ids, and the value needs the width.
   const labelColumns = labels.flatMap(([id, label]): Column<Job>[] => {
-    const cell = (job: Job) => (job[id] ? <Text value={job[id]} clip max={24} /> : <None />)
+    const cell = (job: Job) =>
+      job[id] ? <Text value={job[id]} clip={id === 'name'} max={id === 'name' ? 24 : 300} /> : <None />
     return page.jobs.some(job => job[id]) ? [{ id, label, wideOnly: true, cell }] : []
   })
   const isPaged = page.next !== null || after !== ''
@@ -94,7 +95,7 @@ const labels = [
   ['id', 'Id'],
 ] as const
 
-const labelsOf = (job: Shown) =>
+export const labelsOf = (job: Pick<Shown, 'name' | 'id'>) =>
   labels.flatMap(([id, label]) => (job[id] ? [[label, <Text key={id} value={job[id]} mono multiline />] as const] : []))
 
 const content: readonly Column<Shown>[] = [

@@ -51,17 +51,17 @@ function Schedules({ topic, children }: { readonly topic?: string; readonly chil
     id: 'remove',
     label: 'Remove',
     hideLabel: true,
-    cell: one =>
-      one.mayRemove && (
-        <Button
-          kind="quiet"
-          small
-          changes
-          icon="trash"
-          label={`Remove ${visible(one.name)}`}
-          onClick={() => setRemoving(one)}
-        />
-      ),
+    cell: one => (
+      <Button
+        kind="quiet"
+        small
+        changes
+        needs={!one.mayRemove && 'Write on the topic'}
+        icon="trash"
+        label={`Remove ${visible(one.name)}`}
+        onClick={() => setRemoving(one)}
+      />
+    ),
   }
   const empty =
     contains === '' ? (

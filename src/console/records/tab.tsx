@@ -19,7 +19,7 @@ import { RecordList } from './list.tsx'
 import { ProduceDialog } from './produce.tsx'
 import { RecordView } from './record.tsx'
 
-export function RecordsTab({ topic, mayProduce }: { readonly topic: string; readonly mayProduce: boolean }) {
+export function RecordsTab({ topic, mayProduce }: { readonly topic: string; readonly mayProduce: boolean | null }) {
   const { query } = usePlace()
   const filter = filterIn(topic, query)
   const feed = useMemo(() => new RecordListPager(filter), [JSON.stringify(filter)])
@@ -35,8 +35,14 @@ export function RecordsTab({ topic, mayProduce }: { readonly topic: string; read
   const [dialog, setDialog] = useState<'produce' | 'export' | null>(null)
   const openId = query.get('record')
   feed.isHeld = openId !== null
-  const produceButton = mayProduce && (
-    <Button kind="primary" icon="send" changes onClick={() => setDialog('produce')}>
+  const produceButton = mayProduce !== null && (
+    <Button
+      kind="primary"
+      icon="send"
+      changes
+      needs={!mayProduce && 'Write on the topic'}
+      onClick={() => setDialog('produce')}
+    >
       Produce
     </Button>
   )

@@ -79,7 +79,7 @@ function Configs({ topic, id, configs, editable, reload }: ConfigsProps) {
           <Row
             key={config.name}
             config={config}
-            editable={editable && !config.readOnly}
+            editable={editable}
             edit={edits.find(({ name }) => name === config.name)}
             onEdit={edit => setEdits([...others(config.name), ...(edit === null ? [] : [edit])])}
           />
@@ -172,11 +172,12 @@ function Row({ config, editable, edit, onEdit }: RowProps) {
       ) : (
         <Editor config={config} edit={edit} onChange={to => onEdit({ ...edit, to })} />
       )}
-      {editable && (
+      {!readOnly && (
         <Button
           kind="quiet"
           small
           changes
+          needs={!editable && 'AlterConfigs on the topic'}
           icon={edit ? 'close' : 'edit'}
           label={edit ? `Discard the edit of ${name}` : `Edit ${name}`}
           onClick={() => onEdit(edit ? null : { name, from, to: from })}

@@ -87,8 +87,14 @@ export function TopicList() {
   const [isCreating, setCreating] = useState(false)
   const { data } = listing
   const maySee = useMaySee()
-  const create = data?.mayCreate && (
-    <Button kind="primary" icon="plus" changes onClick={() => setCreating(true)}>
+  const create = data && (
+    <Button
+      kind="primary"
+      icon="plus"
+      changes
+      needs={!data.mayCreate && 'Create on a topic or the cluster'}
+      onClick={() => setCreating(true)}
+    >
       Create topic
     </Button>
   )

@@ -12,7 +12,7 @@ import { GroupsTab } from '../groups/group-list.tsx'
 import { TrafficCharts } from '../overview/charts.tsx'
 import { Button } from '../ui/button.tsx'
 import { None } from '../ui/figure.tsx'
-import { behind, lagTone } from '../ui/lag.tsx'
+import { behind, Incomplete, lagTone } from '../ui/lag.tsx'
 import { everyMs } from '../ui/listing.tsx'
 import { Card, Page, Stat, Stats, Tabs } from '../ui/page.tsx'
 import { Empty, Loaded } from '../ui/state.tsx'
@@ -65,7 +65,11 @@ export function TopicPage({ params }: { readonly params: Params }) {
               tabs={tabs.map(({ id, label }) => ({ id, label, href: href(['topics', name, id]) }))}
               current={current.id}
             />
-            <current.component key={`${current.id} ${topic.id}`} topic={name} mayProduce={topic.may.produce} />
+            <current.component
+              key={`${current.id} ${topic.id}`}
+              topic={name}
+              mayProduce={topic.internal || isCopy(topic) ? null : topic.may.produce}
+            />
           </>
         )}
       </Loaded>
@@ -96,7 +100,15 @@ function Figures({ topic }: { readonly topic: TopicDetails }) {
         />
         <Stat
           label="Lag"
-          value={groupCount === 0 && groupsComplete ? <None /> : count(topic.lag)}
+          value={
+            groupCount === 0 && groupsComplete ? (
+              <None />
+            ) : (
+              <>
+                {count(topic.lag)} <Incomplete of={topic} />
+              </>
+            )
+          }
           tone={lagTone(topic)}
           note={!!topic.lag && topic.lagSeconds !== null && `${behind(topic)} behind`}
         />
@@ -105,28 +117,35 @@ function Figures({ topic }: { readonly topic: TopicDetails }) {
   )
 }
 
+/** Only its link writes to such a topic, and adds partitions. */
+const isCopy = ({ link }: TopicDetails) => link !== undefined && link.state !== 'promoted'
+
 function Changes({ topic }: { readonly topic: TopicDetails }) {
   // A dialog keeps the topic that it was opened for, even if the topic is recreated under the same name.
   const [open, setOpen] = useState<{ Dialog: ComponentType<TopicDialogProps>; topic: TopicDetails } | null>(null)
   const opens = (Dialog: ComponentType<TopicDialogProps>) => () => setOpen({ Dialog, topic })
   const { may, trimmable } = topic
+  const needsDelete = !may.delete && 'Delete on the topic'
   return (
     <>
-      {may.addPartitions && (
-        <Button icon="plus" changes onClick={opens(AddPartitionsDialog)}>
+      {!isCopy(topic) && (
+        <Button
+          icon="plus"
+          changes
+          needs={!may.addPartitions && 'Alter on the topic'}
+          onClick={opens(AddPartitionsDialog)}
+        >
           Add partitions
         </Button>
       )}
-      {may.delete && trimmable && (
-        <Button changes onClick={opens(TrimDialog)}>
+      {trimmable && (
+        <Button changes needs={needsDelete} onClick={opens(TrimDialog)}>
           Trim
         </Button>
       )}
-      {may.delete && (
-        <Button kind="danger" icon="trash" changes onClick={opens(DeleteTopicDialog)}>
-          Delete
-        </Button>
-      )}
+      <Button kind="danger" icon="trash" changes needs={needsDelete} onClick={opens(DeleteTopicDialog)}>
+        Delete
+      </Button>
       {open && <open.Dialog topic={topic.id === open.topic.id ? topic : open.topic} onClose={() => setOpen(null)} />}
     </>
   )

@@ -18,6 +18,8 @@ export interface ButtonProps {
    * the reason.
    */
   readonly changes?: boolean
+  /** The permission that the user lacks, such as "Read on the group". It disables the button, and is in its tooltip. */
+  readonly needs?: string | false
   readonly disabled?: boolean
   readonly busy?: boolean
   /** The state of a toggle button. */
@@ -27,9 +29,22 @@ export interface ButtonProps {
 }
 
 export function Button(props: ButtonProps) {
-  const { children, kind = 'plain', icon, label, small, changes, disabled, busy, pressed, submit, onClick } = props
+  const {
+    children,
+    kind = 'plain',
+    icon,
+    label,
+    small,
+    changes,
+    needs,
+    disabled,
+    busy,
+    pressed,
+    submit,
+    onClick,
+  } = props
   const { readOnlyReason } = useSession()
-  const refusal = changes ? readOnlyReason : null
+  const refusal = (changes ? readOnlyReason : null) ?? (needs ? `You need ${needs}.` : null)
   return (
     <button
       type={submit ? 'submit' : 'button'}

@@ -54,6 +54,8 @@ interface Counts {
 export interface AffectedPartition {
   readonly topic: string
   readonly partition: PartitionStore
+  /** Whether some or all of its records cannot be read. */
+  readonly isUnreadable: boolean
   readonly why: string
 }
 
@@ -84,7 +86,7 @@ export interface ClusterView {
   readonly notes: readonly ClusterNote[]
   /** The progress of nodes that are draining or lost. */
   readonly drains: readonly Drain[]
-  /** `affected` and `lost` list only the first few entries; `partitions` and `problems` count all. */
+  /** `affected` and `lost` list only the first few entries; `partitions` and `problems` count all. Unreadable partitions come first, and internal ones after the others of their kind. */
   readonly affected: readonly AffectedPartition[]
   readonly lost: readonly LostRange[]
 }
@@ -154,7 +156,8 @@ export function viewCluster(
   const learners = new Set(observers.filter(({ staysLearner }) => staysLearner === true).map(({ nodeId }) => nodeId))
   const ofMembers = storage.health.findings()
   const survey = new PartitionHealthSummary(nodes, affectedMax, corruption.segments, ofMembers.waitingForVolume)
-  for (const topic of topics) survey.add(topic, storage.health.replicasDue(topic))
+  const internalLast = [...topics.filter(({ internal }) => !internal), ...topics.filter(({ internal }) => internal)]
+  for (const topic of internalLast) survey.add(topic, storage.health.replicasDue(topic))
   const drains = naming(storage.health.departures.drains(), affectedMax > 0 ? topics : [])
   const ofDrains = drains.map(drain => ({ code: 'DRAINING', message: drainText(drain) }) as const)
   const staying = nodes.filter(node => !drains.some(({ nodeId }) => nodeId === node.nodeId))
@@ -205,7 +208,6 @@ function naming(drains: readonly Drain[], topics: readonly Topic[]): readonly Dr
 class PartitionHealthSummary {
   readonly counts: ReadonlyMap<NodeId, Counts>
   readonly partitions = { total: 0, underReplicated: 0, withoutLeader: 0, tooFewInSync: 0 }
-  readonly affected: AffectedPartition[] = []
   readonly lost: LostRange[] = []
   missingBytes = 0
   unplacedOpen = 0
@@ -213,6 +215,9 @@ class PartitionHealthSummary {
   readonly #down: ReadonlySet<NodeId>
   readonly #members: Members
   readonly #affectedMax: number
+  readonly #affected: Record<'unreadable' | 'readable', AffectedPartition[]> = { unreadable: [], readable: [] }
+  /** The first few partitions with each problem, for its message. */
+  readonly #named: Record<'withoutLeader' | 'offline', string[]> = { withoutLeader: [], offline: [] }
   readonly #unplaced = { now: 0, forever: 0 }
   readonly unreadable = { lost: 0, lostRanges: 0, lostOpen: 0, offline: 0 }
   readonly #moving = { partitions: 0, bytes: 0 }
@@ -248,6 +253,10 @@ class PartitionHealthSummary {
     this.#down = new Set(nodes.filter(({ isUp }) => !isUp).map(({ nodeId }) => nodeId))
     const storing = nodes.filter(hasStorageRole)
     this.#members = { all: storing.length, live: () => storing.filter(({ isUp }) => isUp).length }
+  }
+
+  get affected(): AffectedPartition[] {
+    return [...this.#affected.unreadable, ...this.#affected.readable].slice(0, this.#affectedMax)
   }
 
   /** `replicasDue`: a replication factor that the topic is about to be given. */
@@ -310,7 +319,9 @@ class PartitionHealthSummary {
     if (lack.unplaced > 0) this.#unplaced[isPlaceable ? 'now' : 'forever']++
     if (lack.unplacedOpen > 0 && isPlaceable) this.unplacedOpen++
     this.#addUnreadable(name, partition)
-    if (this.affected.length >= this.#affectedMax) return
+    const isUnreadable = leader < 0 || redundancy.unreadable.length > 0 || unreadable !== undefined
+    const affected = this.#affected[isUnreadable ? 'unreadable' : 'readable']
+    if (affected.length >= this.#affectedMax) return
     const tooFew = `min.insync.replicas is ${minInsyncOf(settings, wanted, this.#members.all)}`
     const missing = lack.missing.filter(nodeId => unreadable === undefined || this.#down.has(nodeId))
     const whys = [
@@ -318,7 +329,7 @@ class PartitionHealthSummary {
       whyLacking(partition, wanted, { ...lack, missing }, this.#down),
       waitsForVolume ? 'its journal is on a volume' : '',
     ]
-    this.affected.push({ topic: name, partition, why: whys.filter(why => why !== '').join(', ') || tooFew })
+    affected.push({ topic: name, partition, isUnreadable, why: whys.filter(why => why !== '').join(', ') || tooFew })
   }
 
   #addUnreadable(topic: string, { index, leader, redundancy: { unreadable } }: PartitionStore): void {
@@ -327,7 +338,10 @@ class PartitionHealthSummary {
     this.unreadable.lostRanges += lost.length
     if (lost.at(-1)?.end === null) this.unreadable.lostOpen++
     // A partition without a leader is entirely unreadable, which is reported separately.
-    if (leader >= 0 && lost.length < unreadable.length) this.unreadable.offline++
+    const isOffline = leader >= 0 && lost.length < unreadable.length
+    if (isOffline) this.unreadable.offline++
+    const names = leader < 0 ? this.#named.withoutLeader : isOffline ? this.#named.offline : null
+    if (names !== null && names.length < this.#affectedMax) names.push(`${topic}-${index}`)
     for (const { base, end, bytes } of lost.slice(0, this.#affectedMax - this.lost.length)) {
       this.lost.push({ topic, partition: index, base, end, bytes })
     }
@@ -353,7 +367,7 @@ class PartitionHealthSummary {
     const without = lacksBroker ? 'no broker' : 'no node with all of its records'
     const isFailingOver = !lacksBroker && this.#down.size === 0 && lost === 0
     const why = isFailingOver ? 'all nodes are up but the failover has not finished' : `${without} is up`
-    const noLeader = `no leader, as ${why}: clients can neither write nor read there`
+    const noLeader = `no leader, as ${why}: clients can neither write nor read there${namesText(this.#named.withoutLeader, withoutLeader)}`
     const relaxed = '; after a crash, tidelog.flush=relaxed needs all replicas back (see docs/replication.md)'
     const awaited = [...this.#awaited].sort((a, b) => a - b)
     const start = `; start ${nodesText(awaited)}, where the only replica is. Only if a disk is lost for good, run tidelog cluster remove ${awaited.length === 1 ? awaited[0] : 'ID'} --dead, which lists what would be lost`
@@ -362,7 +376,12 @@ class PartitionHealthSummary {
       withoutLeader,
       noLeader + (this.#isRelaxedWaiting ? relaxed : '') + (awaited.length > 0 ? start : ''),
     )
-    say('RECORDS_OFFLINE', offline, 'older records that are only on nodes that are down: they cannot be read')
+    const ofOffline = namesText(this.#named.offline, offline)
+    say(
+      'RECORDS_OFFLINE',
+      offline,
+      `older records that are only on nodes that are down: they cannot be read${ofOffline}`,
+    )
     say('TOO_FEW_IN_SYNC', tooFewInSync, 'fewer in-sync replicas than min.insync.replicas: acks=all is refused there')
     let ofNodes = 0
     for (const { nodeId, isUp } of this.#nodes) {

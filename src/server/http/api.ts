@@ -10,7 +10,9 @@ import { viewCurrentCluster } from '../../engine/health/cluster-view.ts'
 import { survivalOf } from '../../engine/health/survival.ts'
 import { Turns } from '../../io/turns.ts'
 import { addressText } from '../../platform/sockets/address.ts'
+import { type ExtentDeps, extentsOf } from '../../services/gateway/admin/extents.ts'
 import { queueLag, totalLag, unknownLag } from '../../services/gateway/admin/total-lag.ts'
+import { partitionsWithoutCommit, recordsIn } from '../../services/gateway/admin/without-commit.ts'
 import type { GroupView } from '../../services/gateway/group-view.ts'
 import { isKnown, type PartitionView, unknownUnless } from '../../services/gateway/leader-offsets.ts'
 import { consumerAssignment } from '../../wire/groups/consumer-protocol.ts'
@@ -157,11 +159,22 @@ export async function describeGroup({ see, engine, queues, gateway }: CallerView
   }
   const client = gateway()
   const view = groupView(group, topic => client.permits(accessRules.metadata, topic))
-  if (group.described.type !== 'share') return view
+  if (group.described.type !== 'share')
+    return { ...view, ...(await withoutCommitOf({ overview, node: engine() }, group)) }
   const described = await queues().describe(groupId)
   if (described.error !== 'NONE') throw loading(engine())
   const shown = shownQueues(described.partitions)
-  return { ...view, queues: shown, ...totalLag(shown.map(queueLag)) }
+  return { ...view, queues: shown, ...(described.hasHiddenTopics ? unknownLag : totalLag(shown.map(queueLag))) }
+}
+
+async function withoutCommitOf(deps: ExtentDeps, group: GroupView) {
+  const byTopic = partitionsWithoutCommit(deps.overview, group)
+  const extents = await extentsOf(deps, [...byTopic.values()].flat())
+  const all = [...byTopic].flatMap(([topic, partitions]) =>
+    partitions.map(one => ({ topic, partition: one.index, records: recordsIn([one], extents) })),
+  )
+  const withoutCommit = all.filter(({ records }) => records !== 0)
+  return withoutCommit.length === 0 ? {} : { withoutCommit }
 }
 
 function groupView({ described, offsets, leftOut }: GroupView, maySee: (topic: string) => boolean) {
@@ -300,15 +313,18 @@ export async function describeCluster({ see, engine, doors }: CallerView) {
     })),
     moves: movesOf(balance, see().topics()),
     lost: lost.map(({ topic, partition, base: start, end, bytes }) => ({ topic, partition, start, end, bytes })),
-    affected: affected.map(({ topic, partition: { index, leader, replicas, inSyncReplicas, redundancy }, why }) => ({
-      topic,
-      partition: index,
-      leader: leader < 0 ? null : leader,
-      replicas,
-      inSyncReplicas,
-      missingBytes: redundancy.missingBytes,
-      why,
-    })),
+    affected: affected.map(
+      ({ topic, partition: { index, leader, replicas, inSyncReplicas, redundancy }, why, isUnreadable }) => ({
+        topic,
+        partition: index,
+        leader: leader < 0 ? null : leader,
+        replicas,
+        inSyncReplicas,
+        missingBytes: redundancy.missingBytes,
+        unreadable: isUnreadable,
+        why,
+      }),
+    ),
   }
 }
 

@@ -393,6 +393,13 @@ export const nodeMetrics: readonly Metric[] = [
       ),
   },
   {
+    name: 'tidelog_group_records_without_commit',
+    type: 'gauge',
+    help: "Records in the partitions of a group's topic in which it has no committed offset, and therefore no lag; no series if there are none.",
+    labels: ['consumergroup', 'topic'],
+    tell: ({ withoutCommit }) => withoutCommit.map(({ labels, of }) => ({ labels, value: of })),
+  },
+  {
     name: 'tidelog_metrics_series_max',
     type: 'gauge',
     help: 'The maximum number of per-group and per-partition series (tidelog.metrics.series.max).',

@@ -57,6 +57,8 @@ export interface Snapshot {
   readonly listed: readonly ListedGroup[]
   readonly queues: QueueSnapshot
   readonly groups: readonly GroupView[]
+  /** For each group and topic, the records in partitions without a committed offset, if there are any. */
+  readonly withoutCommit: readonly Series<number>[]
   readonly seriesMax: number
   readonly leftOut: {
     readonly partitions: number

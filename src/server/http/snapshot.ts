@@ -14,6 +14,8 @@ import type { Storage, Topic } from '../../engine/api/storage.ts'
 import { viewCluster } from '../../engine/health/cluster-view.ts'
 import type { Tiering } from '../../engine/tiering/tiering.ts'
 import { Turns } from '../../io/turns.ts'
+import { type ExtentDeps, extentsOf } from '../../services/gateway/admin/extents.ts'
+import { partitionsWithoutCommit, recordsIn } from '../../services/gateway/admin/without-commit.ts'
 import type { GroupView } from '../../services/gateway/group-view.ts'
 import { measuredGroups } from '../../services/gateway/measured-groups.ts'
 import type { BrokerOverview } from '../../services/gateway/overview.ts'
@@ -75,6 +77,7 @@ export async function takeSnapshot(subject: NodeAccess): Promise<Snapshot> {
       offsets.map(of => ({ labels: labelText({ consumergroup, topic: of.topic, partition: of.partition }), of })),
     ),
     ...groups,
+    withoutCommit: await gatherWithoutCommit({ overview, node: engine }, groups.groups, turns),
     queues,
     seriesMax,
     leftOut: {
@@ -172,6 +175,24 @@ async function tieringTotalsOf(
   }
   tiering.noteRoom(bytes)
   return { bytes, waitingBytes, waitingSeconds: (nowMs - sinceMs) / 1000 }
+}
+
+async function gatherWithoutCommit(deps: ExtentDeps, groups: readonly GroupView[], turns: Turns) {
+  const found: { labels: string; partitions: readonly Partition[] }[] = []
+  const asked = new Set<Partition>()
+  for (const group of groups) {
+    for (const [topic, partitions] of partitionsWithoutCommit(deps.overview, group)) {
+      found.push({ labels: labelText({ consumergroup: group.described.groupId, topic }), partitions })
+      for (const partition of partitions) asked.add(partition)
+    }
+    if (turns.isOver(1 + group.offsets.length)) await turns.next()
+  }
+  const extents = await extentsOf(deps, [...asked])
+  // A partition whose leader does not respond must not silence the alert for the others.
+  const known = (partitions: readonly Partition[]) => partitions.filter(one => extents.has(one))
+  return found
+    .map(({ labels, partitions }) => ({ labels, of: recordsIn(known(partitions), extents) ?? 0 }))
+    .filter(({ of }) => of > 0)
 }
 
 async function gatherGroups(overview: BrokerOverview, turns: Turns) {

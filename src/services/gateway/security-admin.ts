@@ -10,16 +10,26 @@ import { aclProblem, createAcls, deleteAcls } from '../../broker/handlers/acls.t
 import { alterUserScramCredentials } from '../../broker/handlers/scram-credentials.ts'
 import { auditDenial } from '../../broker/request/audit.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
-import { mechanismNumbers } from '../../cluster/security-state.ts'
+import { mechanismNumbers, type SecurityState } from '../../cluster/security-state.ts'
 import { sharedListeners } from '../../cluster/shared-address.ts'
 import { readsGroups, userPrefixOf } from '../../config/token-settings.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import type { Random } from '../../io/random.ts'
-import { type Acl, operations, resourceTypes } from '../../security/acl.ts'
+import {
+  type Acl,
+  everyResource,
+  everywhere,
+  operations,
+  patternTypes,
+  permissions,
+  resourceTypes,
+} from '../../security/acl.ts'
 import { AclIndex, type AuthorizationRequest } from '../../security/acl-index.ts'
 import type { KnownPrincipals } from '../../security/acl-warnings.ts'
-import { groupNameOf, principalOf, userOf } from '../../security/principal.ts'
+import { clientAddressOf } from '../../security/addresses.ts'
+import { anonymous, everyGroup, everyone, groupNameOf, principalOf, userOf } from '../../security/principal.ts'
 import { iterationsOfNew, type ScramMechanism, saltBytes, saltPassword, scramMechanisms } from '../../security/scram.ts'
+import { prefixOf } from '../../security/tenants.ts'
 import { tokenNameProblem } from '../../security/token-prefix.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -132,11 +142,15 @@ async function alterUser(body: AlterUserScramCredentialsRequest, context: Reques
 
 const unknownUser = (name: string): Refused => ({ error: 'RESOURCE_NOT_FOUND', message: `There is no user ${name}.` })
 
-/** Lists the ACLs in order of creation. */
-export function listAcls(gateway: Gateway): Promise<Done<ListedAcls>> {
+/** Lists the ACLs in order of creation. With `principal`, only its own and those for every user that can apply to it. */
+export function listAcls(gateway: Gateway, principal?: string): Promise<Done<ListedAcls>> {
   return asAdmin(gateway, accessRules.describeAcls, ({ deps: { storage, acls, configs } }, managed) => ({
     error: 'NONE',
-    acls: [...storage.security.state.acls.all()].filter(acl => managed.whyNotAcl(acl) === null),
+    acls: [...storage.security.state.acls.all()].filter(
+      acl =>
+        managed.whyNotAcl(acl) === null &&
+        (principal === undefined || appliesTo(principal, acl, storage.security.state)),
+    ),
     isOn: acls.isOn,
     hasSharedListener: sharedListeners(storage.nodes()).length > 0,
     isOpenWithoutAcls: acls.isOpenWithoutAcls,
@@ -149,6 +163,14 @@ export function listAcls(gateway: Gateway): Promise<Done<ListedAcls>> {
       ignoresSubnet: acl => storage.security.state.acls.ignoresSubnet(acl),
     },
   }))
+}
+
+function appliesTo(principal: string, acl: Acl, { tenants }: SecurityState): boolean {
+  if (acl.principal !== everyone) return acl.principal === principal
+  const tenant = tenants.ofClient({ principal })?.name
+  const { resourceType, resourceName, patternType } = acl
+  if (tenant === undefined || prefixOf(resourceType, resourceName) === tenant) return true
+  return patternType === patternTypes.PREFIXED ? tenant.startsWith(resourceName) : resourceName === everyResource
 }
 
 /** Adds all the ACLs, or none of them. */
@@ -190,10 +212,15 @@ export function removeAcls(gateway: Gateway, acls: readonly Acl[]): Promise<Done
   })
 }
 
-export function explainAccess(
-  gateway: Gateway,
-  question: AuthorizationRequest,
-): Promise<Done<{ readonly decision: Decision }>> {
+export interface Explanation {
+  readonly decision: Decision
+  /** The matching ACLs that name a host, if the question has none and they change the decision for some clients. */
+  readonly byAddress: readonly Acl[]
+  readonly isUnknownUser: boolean
+}
+
+/** A `host` of `*` stands for an address that is not known. */
+export function explainAccess(gateway: Gateway, question: AuthorizationRequest): Promise<Done<Explanation>> {
   return asAdmin(gateway, accessRules.describeAcls, (context, managed) => {
     const { deps } = context
     const refusal = outsideTenant(context, managed.whyNotUser(userOf(question.principal) ?? ''))
@@ -202,8 +229,35 @@ export function explainAccess(
     const principal = isGroup ? principalOf('') : question.principal
     const named = [...(question.groups ?? []), ...(isGroup ? [question.principal] : [])]
     const groups = readsGroups(deps.configs.settings) ? named : undefined
-    return refusal ?? { error: 'NONE', decision: deps.acls.explain({ ...question, principal, groups }) }
+    if (refusal !== null) return refusal
+    const asked = { ...question, principal, groups }
+    const decision = deps.acls.explain(asked)
+    const isStored = deps.storage.security.state.users.has(userOf(principal) ?? '')
+    const isUnknownUser = deps.acls.isOn && !isStored && !isGroup && principal !== anonymous && principal !== everyone
+    const byAddress = question.host === everywhere ? decidingByAddress(context, asked, decision) : []
+    return { error: 'NONE', decision, byAddress, isUnknownUser }
   })
+}
+
+function decidingByAddress(
+  { deps }: RequestContext,
+  question: AuthorizationRequest,
+  { isAllowed, by }: Decision,
+): Acl[] {
+  // A deny for all hosts overrides every other ACL.
+  if (!isAllowed && typeof by !== 'string') return []
+  const { acls } = deps.storage.security.state
+  const { principal, groups = [] } = question
+  const principals = new Set([principal, everyone, ...groups, everyGroup])
+  const matching = [...principals]
+    .flatMap(one => [...acls.of(one)])
+    .filter(acl => clientAddressOf(acl.host) === acl.host || acls.matchesSubnet(acl))
+    .filter(acl => {
+      const alone = new AclIndex()
+      alone.add({ ...acl, host: everywhere })
+      return typeof deps.acls.explain(question, alone).by !== 'string'
+    })
+  return matching.some(({ permission }) => (permission === permissions.ALLOW) !== isAllowed) ? matching : []
 }
 
 /** Returns the cluster operations that `client` may perform now, but would lose through the ACL change. */

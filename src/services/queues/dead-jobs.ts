@@ -78,6 +78,18 @@ export async function deadJobs(
   return unretried.error === 'NONE' ? pageOf(context, caller, groupId, unretried, wanted) : unretried
 }
 
+export async function findDeadJob(
+  context: RequestContext,
+  caller: Caller,
+  groupId: string,
+  job: JobHandle,
+): Promise<Done<{ readonly job: DeadJob | null }>> {
+  const one = await findLetter(context, caller, groupId, job, undefined)
+  if ('error' in one) return one.error === 'NONE' ? { ...done, job: null } : one
+  const page = await deadJobs(context, caller, groupId, { limit: 1, resumeAt: one.letter, only: lettersOf(job) })
+  return page.error === 'NONE' ? { ...done, job: page.jobs[0] ?? null } : page
+}
+
 async function pageOf(
   context: RequestContext,
   { gateway, queues }: Caller,

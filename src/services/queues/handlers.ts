@@ -100,7 +100,11 @@ async function listJobs(queues: QueueService, request: Body<typeof listQueueJobs
 async function showJob(queues: QueueService, { groupId, topic, id }: Body<typeof showJobApi.request>) {
   const shown = await shownJob(queues, groupId, { topic, id })
   if (shown.error !== 'NONE') return shown
-  return { ...shown, job: shown.job && { ...shown.job, untilMs: Math.round(shown.job.untilMs ?? -1) } }
+  const { job } = shown
+  return {
+    ...shown,
+    job: job && { ...job, timestampMs: job.timestampMs ?? -1, untilMs: Math.round(job.untilMs ?? -1) },
+  }
 }
 
 async function changeJob(queues: QueueService, request: Body<typeof changeJobApi.request>) {

@@ -71,6 +71,7 @@ export const showJobApi = toolApi(
         offset: int64,
         state: string,
         deliveries: int32,
+        /** -1 if it is not known. */
         timestampMs: int64,
         /** -1 for none. */
         untilMs: int64,

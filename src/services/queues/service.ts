@@ -21,6 +21,7 @@ import {
 import { totalsOf } from '../../broker/queues/counts.ts'
 import { ownHeaders } from '../../broker/queues/dead-letters.ts'
 import type { Excerpt } from '../../broker/queues/excerpts.ts'
+import type { JobHandle } from '../../broker/queues/found-job.ts'
 import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
 import { pageBytesMax } from '../../broker/queues/job-lists.ts'
 import { byLeader } from '../../broker/queues/leader-router.ts'
@@ -39,7 +40,7 @@ import type { Gateway } from '../gateway/gateway.ts'
 import type { Found } from '../gateway/job-handles.ts'
 import { cancelAllWithId, changeJob, findWholeJob } from './by-id.ts'
 import type { DeadPage } from './dead-jobs.ts'
-import { deadJobs, handleDeadJobs, letterReaderOf } from './dead-jobs.ts'
+import { deadJobs, findDeadJob, handleDeadJobs, letterReaderOf } from './dead-jobs.ts'
 import { contentToJson } from './dedup/marks.ts'
 import { acknowledgeJobs, bytesOf, done, readable, takeJobs } from './deliveries.ts'
 import { pageOfHistory } from './history.ts'
@@ -186,6 +187,12 @@ export class QueueService {
   deadJobs(groupId: string, page: DeadPage): Promise<Done<DeadJobs>> {
     const gateway = this.#gateway
     return gateway.withContext('deadJobs', context => deadJobs(context, { gateway, queues: this }, groupId, page))
+  }
+
+  /** Finds the dead job with this id that a retry would requeue. Needs the same ACLs as `deadJobs`. */
+  deadJob(groupId: string, job: JobHandle): ReturnType<typeof findDeadJob> {
+    const gateway = this.#gateway
+    return gateway.withContext('deadJob', context => findDeadJob(context, { gateway, queues: this }, groupId, job))
   }
 
   /**
@@ -475,6 +482,7 @@ export class QueueService {
       error: 'NONE',
       partitions: described.flat(),
       hasBegun: isUnused !== true && topics.some(({ id }) => used.some(one => one.id === id)),
+      ...(named === null && visible.length < used.length && { hasHiddenTopics: true }),
     }
   }
 

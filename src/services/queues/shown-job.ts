@@ -1,4 +1,5 @@
 /** Jobs as the console and the command line show them: with excerpts in place of their records. */
+import type { JobPosition } from '../../broker/queues/api.ts'
 import { excerptOf } from '../../broker/queues/excerpts.ts'
 import type { JobHandle } from '../../broker/queues/found-job.ts'
 import type { Done } from '../../engine/api/refusals.ts'
@@ -7,11 +8,26 @@ import type { BodyOf, FoundJob } from '../../wire/queue-operations.ts'
 import type { JobById, JobHistory } from '../gateway/admin/types.ts'
 import type { QueueService } from './service.ts'
 
+/** A dead job is also looked up among the dead letters, which have it even if the queue keeps no results. */
 export async function shownJob(queues: QueueService, groupId: string, handle: JobHandle): Promise<Done<JobById>> {
   const found = await queues.job(groupId, handle)
   if (found.error !== 'NONE') return found
-  return { error: 'NONE', job: found.job && shown(found.job) }
+  const job = found.job && shown(found.job)
+  // Without results, a job that has just died is only known to be finished.
+  if (job !== null && job.state !== 'dead' && job.state !== 'finished') return { error: 'NONE', job }
+  const dead = await queues.deadJob(groupId, handle)
+  if (dead.error === 'INVALID_CONFIG') return { error: 'NONE', job }
+  if (dead.error === 'TOPIC_AUTHORIZATION_FAILED') return { error: 'NONE', job, hidesDeadJobs: true }
+  if (dead.error !== 'NONE') return dead
+  // An earlier job with this id may have left a letter too.
+  if (dead.job === null || (job !== null && !isSame(job, dead.job))) return { error: 'NONE', job }
+  const { topic: _topic, reason, letter, diedAtMs: endedAtMs, deliveries, error, ...content } = dead.job
+  const ofLetter = { state: 'dead', deliveries: deliveries ?? 0, error: error ?? reason, endedAtMs }
+  const unknown = { timestampMs: null, untilMs: null, progress: null, result: null }
+  return { error: 'NONE', job: { ...unknown, ...job, ...content, ...ofLetter }, letter }
 }
+
+const isSame = (a: JobPosition, b: JobPosition) => a.partition === b.partition && a.offset === b.offset
 
 export async function shownHistory(
   queues: QueueService,

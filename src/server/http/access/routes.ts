@@ -152,6 +152,7 @@ export const accessRoutes: Routes = {
     query: {
       q: string('Only ACLs whose principal or resource name contains this text, in either case.'),
       principal: string('Only the ACLs of this principal.'),
+      appliesTo: string('Only the ACLs of this principal, and those for every user.'),
       ...pageQuery,
     },
     response: schemas.aclList,
@@ -198,7 +199,7 @@ export const accessRoutes: Routes = {
       operation: schemas.operation,
       resourceType: schemas.resourceType,
       resourceName: string('Required, except for the cluster.'),
-      host: string("The client's IP address. Without it, only the ACLs for all hosts match."),
+      host: string("The client's IP address. Without it, the answer may depend on the address."),
       groups: string("The names of the groups in the user's token, one on each line."),
     },
     requiredQuery: ['principal', 'operation', 'resourceType'],
@@ -289,9 +290,10 @@ function passwordIn({ caller }: WriteCall, value: unknown): string {
 }
 
 async function listAcls({ gateway }: CallerView, { query }: ReadCall): Promise<AclList> {
-  const { q, principal, ...page } = query
+  const { q, principal, appliesTo, ...page } = query
+  const user = appliesTo === undefined ? undefined : principalIn(appliesTo, 'appliesTo')
   const [text, ask] = [filterIn(q), parsePageParams(page)]
-  const { acls, isOn, isOpenWithoutAcls, hasSharedListener, known } = orThrow(await admin.listAcls(gateway()))
+  const { acls, isOn, isOpenWithoutAcls, hasSharedListener, known } = orThrow(await admin.listAcls(gateway(), user))
   const has = (name: string) => name.toLowerCase().includes(text)
   const wanted = principal === undefined ? null : storedPrincipals(textIn(principal, 'principal'))
   const own = wanted === null ? acls : acls.filter(acl => wanted.includes(acl.principal))
@@ -361,12 +363,14 @@ async function decide({ gateway }: CallerView, { query }: ReadCall): Promise<Acl
     operation: numberNamed(singleOperations, given.operation, 'operation'),
     resourceType,
     resourceName: resourceType === resourceTypes.CLUSTER ? clusterResource : textIn(given.resourceName, 'resourceName'),
-    // With `*` as the host, only the ACLs for all hosts match.
     host: given.host === undefined ? '*' : addressIn(given.host, 'host'),
   }
-  const { isAllowed, by } = orThrow(await admin.explainAccess(gateway(), question)).decision
-  if (typeof by === 'string') return { allowed: isAllowed, reason: by, acl: null }
-  return { allowed: isAllowed, reason: 'acl', acl: aclRow(by) }
+  const { decision, byAddress, isUnknownUser } = orThrow(await admin.explainAccess(gateway(), question))
+  const { isAllowed, by } = decision
+  const common = { acl: typeof by === 'string' ? null : aclRow(by), ...(isUnknownUser && { unknownUser: true }) }
+  if (byAddress.length > 0)
+    return { allowed: null, reason: 'address', ...common, hostAcls: byAddress.slice(0, aclsMax).map(aclRow) }
+  return { allowed: isAllowed, reason: typeof by === 'string' ? by : 'acl', ...common }
 }
 
 function orThrow<T>(done: Done<T>): T {

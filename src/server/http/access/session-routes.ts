@@ -1,6 +1,6 @@
 /** Logging in and out of the console. The credentials come in the Authorization header, and are checked like those of any request. */
 
-import { topicRules } from '../../../broker/access/api-permissions.ts'
+import { accessRules, clusterResource, topicRules } from '../../../broker/access/api-permissions.ts'
 import { auditTopicName } from '../../../cluster/commands.ts'
 import { groupNameOf, userOf } from '../../../security/principal.ts'
 import { managesSessions } from '../../../services/sessions/admin.ts'
@@ -25,6 +25,7 @@ export async function describeSession(seen: CallerView, { client }: ReadCall): P
     methods,
     expiresAtMs: session?.expiresAtMs ?? null,
     managesSessions: isKnown && (await managesSessions(seen.gateway(), caller)),
+    altersCluster: gateway?.permits(accessRules.createAcls, clusterResource) === true,
     readsAuditTopic: hasAuditTopic && gateway.permits(topicRules.read, auditTopicName),
     changes: permissionOf(changes),
     records: permissionOf(records),

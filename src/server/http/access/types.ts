@@ -35,6 +35,7 @@ export const sessionInfo = object({
   methods: array(oneOf(['password', 'token', 'sso']), 'How a client can log in on this connection.'),
   expiresAtMs: nullable(integer('When the session ends at the latest.')),
   managesSessions: boolean('Whether the client may list and end sessions.'),
+  altersCluster: boolean('Whether the client has Alter on the cluster, which changes of users, ACLs and nodes need.'),
   readsAuditTopic: boolean('Whether there is an audit topic that the client may read.'),
   changes: permission,
   records: permission,
@@ -134,12 +135,26 @@ export const aclList = object({
 })
 
 export type AclDecision = TypeOf<typeof decision>
-export const decision = object({
-  allowed: boolean(),
-  reason: oneOf(['not-enforced', 'super-user', 'acl', 'no-matching-acl', 'resource-without-acls', 'tenant']),
-  /** The deciding ACL, if `reason` is `acl`. */
-  acl: nullable(acl),
-})
+export const decision = object(
+  {
+    allowed: nullable(boolean('Null if no host was given, and the answer depends on it.')),
+    reason: oneOf([
+      'not-enforced',
+      'super-user',
+      'acl',
+      'no-matching-acl',
+      'resource-without-acls',
+      'tenant',
+      'address',
+    ]),
+    /** The deciding ACL, if `reason` is `acl`. If it is `address`, the one that allows all other hosts. */
+    acl: nullable(acl),
+  },
+  {
+    hostAcls: array(acl, 'If `reason` is `address`: the first 100 matching ACLs that name a host.'),
+    unknownUser: boolean('Only if no user with this name is stored. A token or a certificate can still give the name.'),
+  },
+)
 
 export type AclPreview = TypeOf<typeof preview>
 export const preview = object({

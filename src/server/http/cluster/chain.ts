@@ -36,10 +36,18 @@ export async function describeChain(seen: CallerView, { query }: ReadCall): Prom
   const views = await seen.see().partitions(page.map(({ partition }) => partition))
   const segmentsMax = Math.min(segments, Math.floor(chainBounds.pageSegmentsMax / page.length))
   const byLeader = Map.groupBy(rows, ({ partition }) => partition.leader)
+  const drains = engine.health.departures.drains()
+  const isRemovable = (id: number) => drains.some(drain => drain.nodeId === id && drain.isRemovable)
   return {
     nodes: [...engine.node.metadata.nodes]
       .sort(([a], [b]) => a - b)
-      .map(([id, { isUp: up, state }]) => ({ id, up, state, writes: byLeader.get(id)?.length ?? 0 })),
+      .map(([id, { isUp: up, state }]) => ({
+        id,
+        up,
+        state,
+        removable: isRemovable(id),
+        writes: byLeader.get(id)?.length ?? 0,
+      })),
     total: rows.length,
     skipped: from,
     partitions: page.flatMap((row, i) => {

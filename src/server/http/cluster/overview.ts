@@ -108,12 +108,16 @@ export async function describeListeners(seen: CallerView, { query }: ReadCall): 
   const command = existsSync(join(packageFolder(), 'src/cli/main.ts')) ? 'bin/tidelog' : 'tidelog'
   const engine = seen.engine()
   const nodes = engine.nodes()
-  const others = maySeeCluster(seen) ? nodes.filter(({ nodeId }) => nodeId !== engine.nodeId) : []
+  const seesCluster = maySeeCluster(seen)
+  const others = seesCluster ? nodes.filter(({ nodeId }) => nodeId !== engine.nodeId) : []
   const otherNodes = others.flatMap(({ nodeId: id, addresses }) => {
     const address = clientAddressesOf({ addresses }, nodes).find(({ name }) => name === 'http')
     return address ? { id, http: addressText({ host: hostSeen(address, 'localhost'), port: address.port }) } : []
   })
-  return { command, createsTopics: false, listeners: [], ...seen.clientSettings?.(), otherNodes }
+  const own = engine.node.metadata.peers.get(engine.nodeId)
+  const peer = seesCluster && own?.host ? addressText(own) : null
+  const isCurrent = engine.quorum().leaderId >= 0 && (await engine.catchUp())
+  return { command, createsTopics: false, listeners: [], ...seen.clientSettings?.(), otherNodes, peer, isCurrent }
 }
 
 export const ratesOf = ({ recordsIn, bytesIn, bytesOut }: Traffic): Rates => ({

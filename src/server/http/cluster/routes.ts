@@ -67,7 +67,7 @@ export const clusterRoutes: Routes = {
   }),
   'GET /api/v1/listeners': read({
     id: 'getListeners',
-    summary: 'How Kafka clients connect to this node',
+    summary: 'How clients connect to this node, and whether its reports are current',
     response: schemas.listeners,
     rule: { open: 'every client needs to know how to connect' },
     run: describeListeners,

@@ -88,6 +88,8 @@ export const listeners = object({
     object({ id: integer(), http: string() }),
     'Their HTTP addresses. Empty without DESCRIBE on the cluster.',
   ),
+  peer: nullable(string('The inter-node address, for `--join`. Null without one, or without DESCRIBE on the cluster.')),
+  isCurrent: boolean('False while the node has no contact with a controller, so that all its reports may be outdated.'),
 })
 
 export type ChainSegment = TypeOf<typeof segment>
@@ -114,6 +116,7 @@ export const chain = object({
       id: integer(),
       up: boolean(),
       state: nodeState,
+      removable: boolean('Whether its drain is done.'),
       writes: integer('How many of the selected partitions it writes.'),
     }),
   ),
@@ -286,6 +289,7 @@ export const cluster = object({
       replicas: array(integer()),
       inSyncReplicas: array(integer()),
       missingBytes: integer(),
+      unreadable: boolean('Whether some or all of its records cannot be read. Such partitions come first.'),
       why: string(),
     }),
   ),

@@ -105,7 +105,13 @@ const group = object(
     lagSeconds: nullable(number()),
     leftOut: integer('The number of offsets omitted.'),
   },
-  { queues: array(queue, 'Of a share group.') },
+  {
+    queues: array(queue, 'Of a share group.'),
+    withoutCommit: array(
+      object({ topic: string(), partition: integer(), records: unknownCount }),
+      'Only if partitions of its topics have records, but no committed offset. `lag` leaves them out.',
+    ),
+  },
 )
 
 const node = object({

@@ -226,7 +226,7 @@ export const topicRoutes: Routes = {
     description: 'Needs Describe on the group and the topics. The response is the body for the reset.',
     query: {
       ...targetQuery(targetNames),
-      topic: string('When left out, all partitions in which the group has a position.'),
+      topic: string('When left out, all partitions of the topics of the group.'),
     },
     requiredQuery: ['to'],
     response: schemas.resetPreview,
@@ -269,7 +269,7 @@ export const topicRoutes: Routes = {
   'GET /api/v1/groups/:name/job': read({
     id: 'showJob',
     summary: 'A job by its id, with the first bytes of its key and value',
-    description: 'Needs Describe on the group and Read on the topic.',
+    description: 'Needs Describe on the group and Read on the topic. It also finds a dead job that can be retried.',
     query: { topic: string(), id: string() },
     requiredQuery: ['topic', 'id'],
     response: schemas.jobById,

@@ -1,7 +1,13 @@
 /** The rows of the console's topic and group lists, and the summary at the top of each topic's or group's page. */
 
 import type { AssembledBroker } from '../../../assembly/broker.ts'
-import { accessRules, clusterResource, clusterRule, permits } from '../../../broker/access/api-permissions.ts'
+import {
+  accessRules,
+  clusterResource,
+  clusterRule,
+  permits,
+  topicRules,
+} from '../../../broker/access/api-permissions.ts'
 import { accessRefusal, resourceTypes } from '../../../broker/admin/config-resources.ts'
 import { whyNotTrimmed } from '../../../broker/handlers/delete-records.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
@@ -145,7 +151,7 @@ export async function listGroups(seen: CallerView, given: Query): Promise<GroupS
   const { measured, rest } = measuredGroups(all)
   const lags = await lagsOf(seen, measured, acceptsRecent)
   const matching = topic === undefined ? lags : lags.flatMap(group => inTopic(group, topic) ?? [])
-  const rows = isByName ? byName(matching, order) : matching.sort(byFigure(order))
+  const rows = isByName ? byName(matching, order) : matching.sort(byGroupFigure(order))
   const complete = isComplete && rest.length === 0 && (topic === undefined || lags.every(isReported))
   // The groups that were not measured come last. Only those on this page are measured now.
   const ordered = topic === undefined ? [...rows, ...rest] : rows
@@ -177,6 +183,7 @@ export async function describeGroup(seen: CallerView, id: string): Promise<Group
     (letters.isOwn || gateway.permits(accessRules.metadata, letters.topic))
   const may = {
     read: gateway.permits(accessRules.offsetCommit, id),
+    readTopic: group.topics.some(({ topic }) => gateway.permits(topicRules.read, topic)),
     pause,
     seeLetters: letters !== null && gateway.topic(letters.topic).error === 'NONE',
     delete: gateway.permits(accessRules.deleteGroups, id),
@@ -204,7 +211,8 @@ async function summarize(seen: CallerView, topics: readonly Topic[], acceptsRece
   const rows: TopicSummary[] = []
   const turns = new Turns(seen.clock)
   for (const topic of topics) {
-    const groups = (readers.get(topic.name) ?? []).map(({ id, lag, lagSeconds }) => ({ id, lag, lagSeconds }))
+    const reading = readers.get(topic.name) ?? []
+    const groups = reading.map(({ id, lag, lagSeconds }) => ({ id, lag, lagSeconds }))
     groups.sort(byFigure<'lag'>('-lag'))
     const size = sizeOf(topic, extents)
     // The group that reads a partition without a leader may be the one that is furthest behind.
@@ -212,7 +220,11 @@ async function summarize(seen: CallerView, topics: readonly Topic[], acceptsRece
     const { lag = null, lagSeconds = null } = (isUnknown ? undefined : groups[0]) ?? {}
     const rates = activity.get(topic.id) ?? noActivity
     const named = groups.slice(0, namedInRowMax)
-    rows.push({ ...size, ...rates, groups: named, groupCount: groups.length, lag, lagSeconds })
+    const recordsWithoutCommit = reading.reduce<number | null>(
+      (most, { recordsWithoutCommit: one }) => (most === null || one === null ? null : Math.max(most, one)),
+      0,
+    )
+    rows.push({ ...size, ...rates, groups: named, groupCount: groups.length, lag, lagSeconds, recordsWithoutCommit })
     if (turns.isOver(topic.partitions.length)) await turns.next()
   }
   return { rows, groupsComplete }
@@ -253,7 +265,9 @@ const isReported = ({ members }: GroupLag) => members !== null
 /** Restricts a group's lag to one topic. Returns null if the group does not read that topic. */
 function inTopic(group: GroupLag, name: string): GroupLag | null {
   const one = group.topics.find(({ topic }) => topic === name)
-  return one === undefined ? null : { ...group, topics: [one], lag: one.lag, lagSeconds: one.lagSeconds }
+  if (one === undefined) return null
+  const { topic: _, ...lag } = one
+  return { ...group, topics: [one], ...lag }
 }
 
 async function groupRows(seen: CallerView, groups: readonly GroupLag[]): Promise<GroupSummaries['groups']> {
@@ -281,6 +295,17 @@ function byFigure<Name extends string>(order: Name | `-${Name}`) {
   const [name, sign] = order.startsWith('-') ? [order.slice(1) as Name, -1] : [order as Name, 1]
   return ({ [name]: a }: Record<Name, number | null>, { [name]: b }: Record<Name, number | null>) =>
     a === null || b === null ? Number(a === null) - Number(b === null) : sign * (a - b)
+}
+
+/** Records without a commit count as lag here, so that a stuck group is not listed behind those that keep up. */
+function byGroupFigure(order: Exclude<(typeof groupOrders)[number], 'name' | '-name'>) {
+  const compare = byFigure<'members' | 'lag' | 'lagSeconds'>(order)
+  const figuresOf = ({ members, lag, lagSeconds, recordsWithoutCommit: more }: GroupLag) => ({
+    members,
+    lag: more ? (lag ?? 0) + more : lag,
+    lagSeconds,
+  })
+  return (a: GroupLag, b: GroupLag) => compare(figuresOf(a), figuresOf(b))
 }
 
 function matcherOf(contains = ''): (name: string) => boolean {

@@ -28,7 +28,7 @@ import { locate, partitionsAt, type TargetQuery } from './targets.ts'
 import type { Move, ResetPreview } from './types.ts'
 
 export interface ResetRequest extends Pick<TargetQuery, 'target' | 'indexes'> {
-  /** If omitted, the reset covers every partition in which the group has a position. */
+  /** If omitted, the reset covers all partitions of the group's topics. */
   readonly topic?: string | undefined
 }
 
@@ -52,8 +52,7 @@ export async function previewReset(
     const found = topicFor(context, accessRules.listOffsets, { name })
     if (found.error !== 'NONE') return found
     const positions = group.positions.get(name)
-    const chosen = named === undefined ? [...(positions?.keys() ?? [])] : indexes
-    const outcome = await locate(context, { topic: found.topic, indexes: chosen, target, positions })
+    const outcome = await locate(context, { topic: found.topic, indexes, target, positions })
     if (outcome.error !== 'NONE') return outcome
     const topicId = topicIdText(found.topic.id)
     for (const { partition, start, end, offset: to } of outcome.located)
@@ -110,7 +109,7 @@ async function groupSnapshotOf(deps: LagDeps, groupId: string): Promise<Done<Gro
     if (silent !== undefined)
       return { error: 'LEADER_NOT_AVAILABLE', message: `The leader of ${topic}-${silent.partition} does not respond.` }
     const known = all.flatMap(({ partition, offset }) => (offset === null ? [] : [[partition, offset] as const]))
-    if (known.length > 0) positions.set(topic, new Map(known))
+    positions.set(topic, new Map(known))
   }
   return { ...done, isQueue: group.type === 'share', members: group.members.length, positions }
 }

@@ -8,7 +8,7 @@ const groups = (length: number) => Array.from({ length }, (_, i) => ({ groupId: 
 
 const reportsOf = (asked: readonly ListedGroup[], lag: number) =>
   asked.map(({ groupId: id }): GroupLag => {
-    const figures = { lag, lagSeconds: 0 }
+    const figures = { lag, lagSeconds: 0, recordsWithoutCommit: 0 }
     const topics = [{ topic: `of-${id}`, ...figures }]
     return { id, type: 'classic', state: 'Empty', members: 0, jobs: null, topics, ...figures }
   })

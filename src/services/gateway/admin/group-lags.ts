@@ -18,7 +18,8 @@ import type { GroupView } from '../group-view.ts'
 import { lagIn } from '../lag.ts'
 import { type ExtentDeps, type Extents, extentsOf, sumOf } from './extents.ts'
 import { queueLag, totalLag, unknownLag } from './total-lag.ts'
-import type { GroupDetails, GroupLag, JobCounts, Lag, Member, Position, TopicPositions } from './types.ts'
+import type { ConsumerLag, GroupDetails, GroupLag, JobCounts, Lag, Member, Position, TopicPositions } from './types.ts'
+import { type ByTopic, partitionsWithoutCommit, recordsIn } from './without-commit.ts'
 
 export interface LagDeps extends ExtentDeps {
   readonly queues: { describe(groupId: string, topic?: string, scrape?: Scrape): Promise<Done<DescribedQueue>> }
@@ -30,8 +31,11 @@ interface Reported {
   readonly view: GroupView
   readonly members: readonly Member[]
   readonly queues: readonly ShownQueue[]
-  /** By topic, the partitions in which the group has a position or that are assigned to a member. */
-  readonly partitions: ReadonlyMap<string, readonly PartitionStore[]>
+  /** Whether the queue also has topics that the caller may not describe. */
+  readonly hasHiddenTopics: boolean
+  /** The partitions in which the group has a position, those that are assigned to a member, and `withoutCommit`. */
+  readonly partitions: ByTopic
+  readonly withoutCommit: ByTopic
 }
 
 export const positionsMax = 10_000
@@ -45,6 +49,7 @@ const groupsPerPause = 50
 /** Time limit for querying the groups' coordinators. Groups without a response by then are shown with unknown lag. */
 const listMsMax = 3_000
 const leaderWaitMs = 1_500
+const unknownTotals: ConsumerLag = { ...unknownLag, recordsWithoutCommit: null }
 
 /** Returns each group's lag, in the order of `listed`. */
 export async function groupLags(deps: LagDeps, listed: readonly ListedGroup[]): Promise<GroupLag[]> {
@@ -63,14 +68,14 @@ export async function groupLags(deps: LagDeps, listed: readonly ListedGroup[]): 
   const extents = await extentsOf(deps, [...new Set([...reports.values()].flatMap(partitionsOf))])
   return listed.map(({ groupId: id, type, state }) => {
     const reported = reports.get(id)
-    if (reported === undefined) return { id, type, state, members: null, topics: [], jobs: null, ...unknownLag }
+    if (reported === undefined) return { id, type, state, members: null, topics: [], jobs: null, ...unknownTotals }
     const topics = positionsOf(reported, extents)
     return {
       id,
       type,
       state,
       members: reported.members.length,
-      topics: topics.map(({ topic, lag, lagSeconds }) => ({ topic, lag, lagSeconds })),
+      topics: topics.map(({ positions: _positions, jobs: _jobs, problem: _problem, ...lag }) => lag),
       ...groupTotalsOf(reported, topics),
     }
   })
@@ -101,13 +106,16 @@ async function report(deps: LagDeps, groupId: string, lookups: LookupBudget): Pr
     .flatMap(({ assignment }) => assignment ?? [])
     .flatMap(({ topic, partitions }) => partitions.map(partition => ({ topic, partition })))
   const byTopic = Map.groupBy([...view.offsets, ...(counted?.partitions ?? []), ...assigned], ({ topic }) => topic)
+  const withoutCommit = partitionsWithoutCommit(overview, view)
   const partitions = new Map<string, readonly PartitionStore[]>()
   for (const name of [...byTopic.keys()].sort()) {
     const indexes = new Set(byTopic.get(name)?.map(({ partition }) => partition))
+    for (const { index } of withoutCommit.get(name) ?? []) indexes.add(index)
     const used = overview.topic(name)?.partitions.filter(({ index }) => indexes.has(index)) ?? []
     if (used.length > 0) partitions.set(name, used)
   }
-  return { view, members, queues: shownQueues(counted?.partitions ?? []), partitions }
+  const queues = shownQueues(counted?.partitions ?? [])
+  return { view, members, queues, hasHiddenTopics: counted?.hasHiddenTopics === true, partitions, withoutCommit }
 }
 
 function membersOf({ overview }: LagDeps, { type = 'classic', protocolType, members }: DescribedGroup): Member[] {
@@ -128,18 +136,20 @@ function membersOf({ overview }: LagDeps, { type = 'classic', protocolType, memb
 
 const partitionsOf = ({ partitions }: Reported) => [...partitions.values()].flat()
 
-function positionsOf({ view, queues, partitions }: Reported, extents: Extents): TopicPositions[] {
+function positionsOf({ view, queues, partitions, withoutCommit }: Reported, extents: Extents): TopicPositions[] {
   const committed = Map.groupBy(view.offsets, ({ topic }) => topic)
   const queueOf = new Map(queues.map(queue => [queue.topic, queue]))
   return Array.from(partitions, ([topic, used]) => {
     const queue = queueOf.get(topic)
     const offsets = new Map(committed.get(topic)?.map(one => [one.partition, one]))
+    const lacking = new Set(withoutCommit.get(topic))
     const positions = used.map((store): Position => {
       const extent = extents.get(store)
       const place = {
         partition: store.index,
         start: extent?.logStartOffset ?? null,
         end: extent?.highWatermark ?? null,
+        recordsWithoutCommit: lacking.has(store) ? recordsIn([store], extents) : 0,
       }
       const counts = queue?.partitions[store.index]
       if (counts !== undefined)
@@ -153,16 +163,19 @@ function positionsOf({ view, queues, partitions }: Reported, extents: Extents): 
     const problem = queue?.deadLetterProblem ?? queue?.partitions.find(one => one.problem !== null)?.problem ?? null
     // As in Kafka's tools, a partition without a committed offset adds nothing: the consumer may start at either end.
     const counted = positions.filter(({ offset, jobs }) => offset !== null || jobs !== null)
-    return { topic, positions, jobs: queue === undefined ? null : jobsOf([queue]), problem, ...totalLag(counted) }
+    const jobs = queue === undefined ? null : jobsOf([queue])
+    const recordsWithoutCommit = view.leftOut > 0 ? null : recordsIn([...lacking], extents)
+    return { topic, positions, jobs, problem, ...totalLag(counted), recordsWithoutCommit }
   })
 }
 
 function groupTotalsOf(
-  { view, queues }: Reported,
+  { view, queues, hasHiddenTopics }: Reported,
   topics: readonly TopicPositions[],
-): Pick<GroupLag, 'jobs' | keyof Lag> {
-  const jobs = view.described.type === 'share' ? jobsOf(queues) : null
-  return { jobs, ...(view.leftOut > 0 ? unknownLag : lagOver(topics)) }
+): Pick<GroupLag, 'jobs' | keyof ConsumerLag> {
+  const jobs = view.described.type === 'share' ? jobsOf(queues, hasHiddenTopics) : null
+  if (view.leftOut > 0 || hasHiddenTopics) return { jobs, ...unknownTotals }
+  return { jobs, ...lagOver(topics), recordsWithoutCommit: sumOf(topics.map(one => one.recordsWithoutCommit)) }
 }
 
 function lagOver(topics: readonly TopicPositions[]): Lag {
@@ -171,8 +184,8 @@ function lagOver(topics: readonly TopicPositions[]): Lag {
   )
 }
 
-function jobsOf(all: readonly ShownCounts[]): JobCounts {
-  const sum = (name: keyof JobCounts) => sumOf(all.map(counts => counts[name]))
+function jobsOf(all: readonly ShownCounts[], isPartial = false): JobCounts {
+  const sum = (name: keyof JobCounts) => (isPartial ? null : sumOf(all.map(counts => counts[name])))
   return {
     ready: sum('ready'),
     locked: sum('locked'),

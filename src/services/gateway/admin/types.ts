@@ -30,6 +30,14 @@ const lag = {
   lagSeconds: nullable(number('The age of the oldest of them.')),
 }
 
+export type ConsumerLag = ObjectOf<typeof consumerLag>
+const consumerLag = {
+  ...lag,
+  recordsWithoutCommit: count(
+    'Records in the partitions in which the group has no committed offset. `lag` leaves them out, so it is incomplete unless this is 0.',
+  ),
+}
+
 export type TopicSize = ObjectOf<typeof topicSize>
 const topicSize = {
   name: string(),
@@ -58,6 +66,7 @@ const topicFields = {
   ),
   groupCount: integer(),
   ...lag,
+  recordsWithoutCommit: count('The highest of its groups.'),
 }
 const groupsComplete = boolean('False if groups may be missing, because a coordinator did not respond.')
 
@@ -221,12 +230,12 @@ export const groupSummaries = object({
       state: string(),
       /** Null if the coordinator did not respond in time. `topics` is empty then. */
       members: count('Null if the coordinator did not respond in time.'),
-      topics: array(object({ topic: string(), ...lag }), 'The three with the most lag.'),
+      topics: array(object({ topic: string(), ...consumerLag }), 'The three with the most lag.'),
       topicCount: integer(),
       isPaused,
       /** Null unless the group is a queue. */
       jobs,
-      ...lag,
+      ...consumerLag,
     }),
   ),
   total,
@@ -240,7 +249,7 @@ const position = object({
   end: count(),
   offset: count('The committed offset; of a queue, the lowest unfinished one.'),
   jobs,
-  ...lag,
+  ...consumerLag,
 })
 
 export type Member = TypeOf<typeof groupMembers>[number]
@@ -275,7 +284,7 @@ export const groupDetails = object({
       jobs,
       /** Why counts are missing, or why dead letters cannot be written. */
       problem: nullable(string()),
-      ...lag,
+      ...consumerLag,
     }),
   ),
   jobs,
@@ -283,8 +292,14 @@ export const groupDetails = object({
   deadLetterTopic: nullable(string()),
   isPaused,
   /** The operations that the caller's ACLs allow. `read` is needed to reset the group, and to cancel and retry jobs. */
-  may: object({ read: boolean(), pause: boolean(), delete: boolean(), seeLetters: boolean() }),
-  ...lag,
+  may: object({
+    read: boolean(),
+    readTopic: boolean('Whether the client may read at least one of its topics.'),
+    pause: boolean(),
+    delete: boolean(),
+    seeLetters: boolean(),
+  }),
+  ...consumerLag,
 })
 
 export type GroupConfigs = TypeOf<typeof groupConfigs>
@@ -330,6 +345,8 @@ export const listedJobs = object({
   lastError,
 })
 
+const letter = object({ partition: integer(), offset: integer() })
+
 const shownJob = object(
   {
     partition: integer(),
@@ -337,7 +354,7 @@ const shownJob = object(
     state: string(),
     deliveries: integer(),
     untilMs: nullable(number('The end of the lock, or the due time.')),
-    timestampMs: number(),
+    timestampMs: nullable(number('When it was added. Null for a job that is known only from its dead letter.')),
     error: nullable(string()),
     progress: nullable(string()),
     result: nullable(string()),
@@ -348,7 +365,14 @@ const shownJob = object(
 )
 
 export type JobById = TypeOf<typeof jobById>
-export const jobById = object({ job: nullable(shownJob) })
+export const jobById = object(
+  { job: nullable(shownJob) },
+  {
+    /** Only for a dead job that can be retried. */
+    letter,
+    hidesDeadJobs: boolean('Only if the client may not read the dead-letter topic, which may have the job.'),
+  },
+)
 
 export type JobHistory = TypeOf<typeof jobHistory>
 export const jobHistory = object({
@@ -376,7 +400,7 @@ export const deadJobs = object({
       key: excerpt,
       value: excerpt,
       /** Position of the job's record in the dead-letter topic. */
-      letter: object({ partition: integer(), offset: integer() }),
+      letter,
     }),
   ),
   next: nextPage,
