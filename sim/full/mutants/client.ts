@@ -78,7 +78,7 @@ const mutants: readonly Omit<NodesMutant, 'seedsMax'>[] = [
   },
   {
     name: 'a commit does not wait for the dead letter',
-    scenario: 'client-crashes',
+    scenario: 'client-connections',
     kinds: ['commit passes a record'],
     edits: [edit('consuming/dispatcher.ts', 'this.#writing.add(attempt)', 'this.#onSuccess(attempt)')],
   },
