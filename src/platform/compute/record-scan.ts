@@ -218,8 +218,8 @@ class RecordScan {
       if (field !== 'headers') {
         const bytes = record[field]
         const decoded = this.#decoded(record, field)
-        const json = decoded !== undefined && 'json' in decoded ? Buffer.from(decoded.json) : null
-        if (json !== null && finder.isIn(json)) return { field, bytes: json }
+        if (decoded !== undefined && 'json' in decoded && finder.isInText(decoded.json))
+          return { field, bytes: Buffer.from(decoded.json) }
         if (mayBeInBytes && bytes !== null && finder.isIn(bytes)) return { field, bytes }
         continue
       }

@@ -12,6 +12,7 @@ export interface Finder {
   /** False if no record in these decompressed bytes can match. */
   mayBeIn(records: Buffer): boolean
   isIn(field: Buffer): boolean
+  isInText(text: string): boolean
   /** The excerpt around the first match in a field that has one. */
   excerpt(field: Buffer): Excerpt
 }
@@ -33,9 +34,11 @@ export function finderOf(search: Search): Finder | string {
 function textFinder({ text, matchesCase }: Search): Finder {
   const pattern = new RegExp(Array.from(text, char => spellingsOf(char, matchesCase)).join(''))
   const isIn = (bytes: Buffer) => pattern.test(bytes.toString('latin1'))
+  const isAscii = Buffer.byteLength(text) === text.length
   return {
     mayBeIn: isIn,
     isIn,
+    isInText: whole => (isAscii ? pattern.test(whole) : isIn(Buffer.from(whole))),
     excerpt(field) {
       const found = pattern.exec(field.toString('latin1'))
       if (found === null) return unlocated
@@ -89,6 +92,7 @@ function patternFinder({ text, matchesCase }: Search): Finder | string {
   return {
     mayBeIn: records => seesEdges || pattern.test(records.toString()),
     isIn: field => pattern.test(field.toString()),
+    isInText: whole => pattern.test(whole),
     excerpt(field) {
       if (field.length > locatedBytesMax) return unlocated
       const whole = field.toString()
