@@ -33,7 +33,7 @@ describe('the rounds of `tidelog produce`', () => {
   })
 
   it('give each partition a small share of records without a key first', async () => {
-    assert.deepEqual(await sizesOf(piped(100), 3, () => 30), [64, 440, 440, 3145, 2311])
+    assert.deepEqual(await sizesOf(piped(100), 3, () => 30), [64, 440, 440, 2640, 2640, 176])
   })
 
   it('read at most 8 MiB ahead of a round that is not acknowledged', async () => {

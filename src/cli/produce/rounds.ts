@@ -10,9 +10,13 @@ const round = { bytesMin: 440_000, bytesMax: 8 << 20, ms: 1000 }
 const recordBytes = 100
 /**
  * A round's records without a key go to one partition, so that those stored before a failure are the beginning of the
- * input. Each partition first gets a small share, which spreads a small input too.
+ * input. Each partition first gets a small share, which spreads a small input too. Later shares have the six batches
+ * that a partition takes in two round trips.
  */
-const keylessMax = { first: { bytes: round.bytesMin, records: 1000 }, later: { bytes: 3 << 20, records: Infinity } }
+const keylessMax = {
+  first: { bytes: round.bytesMin, records: 1000 },
+  later: { bytes: 6 * round.bytesMin, records: Infinity },
+}
 
 /** `spread` is the number of partitions that records without a key may go to. A failure of `chunks` comes last. */
 export async function* roundsOf(

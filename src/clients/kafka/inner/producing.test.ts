@@ -40,9 +40,9 @@ describe('a serial producer', () => {
       rig.network.latencyMs = 15
       await produce(rig, new AbortController().signal)
       assert.deepEqual(await rig.values('t'), range(count))
-      // The first batch goes alone, and the last one waits because it could still grow.
+      // The first batch goes alone.
       const sentMs = rig.network.sent(apis.produce).map(({ atMs }) => atMs)
-      assert.deepEqual({ requests: sentMs.length, roundTrips: new Set(sentMs).size }, { requests: 11, roundTrips: 4 })
+      assert.deepEqual({ requests: sentMs.length, roundTrips: new Set(sentMs).size }, { requests: 11, roundTrips: 3 })
     }),
   )
 

@@ -84,6 +84,11 @@ export class Batch {
     for (const { bytes } of entries) this.bytes += bytes
   }
 
+  /** A serial caller adds no records before its call has ended. */
+  get mayGrow(): boolean {
+    return this.state.is === 'open' && !this.isSerial
+  }
+
   /** The most that it takes in a request. The sizes of entries are estimates, and compression may add a little. */
   get sentBytesMax(): number {
     if ('bytes' in this.state) return this.state.bytes.length

@@ -116,9 +116,7 @@ export class Sender {
       const connection = this.#pool.to(broker)
       if (!connection.isReady || this.#connecting.has(connection)) this.#awaitConnection(connection, queue)
       else if (connection.throttledUntilMs > nowMs) this.#alarm.setBy(connection.throttledUntilMs)
-      else if (
-        (this.#inFlight.get(connection) ?? 0) < (batch.state.is === 'open' ? requestsMax.open : requestsMax.full)
-      ) {
+      else if ((this.#inFlight.get(connection) ?? 0) < (batch.mayGrow ? requestsMax.open : requestsMax.full)) {
         const draft = drafts.get(connection) ?? { connection, parts: [], bytes: 0 }
         const framing = framingBytes.batch + queue.topic.length
         if (draft.parts.length > 0 && draft.bytes + framing + batch.sentBytesMax > this.#bytesMax) continue
