@@ -8,8 +8,12 @@ const tickMs = 10
 /** CPU time of all threads, in user space and in the kernel. */
 export const cpuMs = (pid: number) => userAndSystemMs(pid, 14)
 
-/** The CPU time of this process's children that have ended. */
-export const endedChildrenCpuMs = () => userAndSystemMs(process.pid, 16)
+/** The CPU time of a process's children that have ended. */
+export const endedChildrenCpuMs = (pid = process.pid) => userAndSystemMs(pid, 16)
+
+/** Those that its main thread has started. */
+export const childrenOf = (pid: number): number[] =>
+  (readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? []).map(Number)
 
 function userAndSystemMs(pid: number, userField: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')

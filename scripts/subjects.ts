@@ -80,6 +80,7 @@ export const subjects: readonly (readonly [patterns: readonly string[], suites: 
   [['test/sanitizers/**'], 'sanitizers'],
   [['conformance/{harness,scenarios,c,go,java,javascript,python,streams,kafka-tools,tidelog-kafka}/**'], 'conformance'],
   [['conformance/kafka-tests/**'], 'kafka-tests'],
+  [['bench/interfaces.ts', 'bench/interfaces/**'], 'clients'],
   [['bench/large/**'], 'large'],
   [['bench/history/**'], 'history'],
 ]

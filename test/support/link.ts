@@ -12,6 +12,10 @@ export class Link implements AsyncDisposable {
   readonly port: number
   /** How long bytes take in each direction. A new connection takes a round trip, as with TCP. */
   oneWayMs = 0
+  /** In both directions. */
+  bytes = 0
+  /** The longest chain of requests, on any connections, of which each was sent after the response to the one before. */
+  roundTrips = 0
   readonly #server: Server
   readonly #targetPort: number
   /** By who connected; null while nothing goes through: he waits for an answer. */
@@ -68,8 +72,15 @@ export class Link implements AsyncDisposable {
     const far = connect({ port: this.#targetPort, host: '127.0.0.1', noDelay: true })
     this.#pairs.set(near, far)
     far.on('error', () => undefined)
-    this.#pass(near, far)
-    this.#pass(far, near)
+    let lastRequest = 0
+    this.#pass(near, far, () => {
+      const request = this.roundTrips + 1
+      return () => (lastRequest = request)
+    })
+    this.#pass(far, near, () => {
+      const answered = lastRequest
+      return () => (this.roundTrips = Math.max(this.roundTrips, answered))
+    })
     for (const socket of [near, far]) {
       socket.on('close', () => {
         if (this.#cut !== 'silent') this.#goOn(near, far)
@@ -79,9 +90,13 @@ export class Link implements AsyncDisposable {
     this.#late(() => this.#goOn(near, far), 2)
   }
 
-  #pass(from: Socket, to: Socket): void {
+  /** `onSent` returns what to do when the bytes arrive. */
+  #pass(from: Socket, to: Socket, onSent: () => () => void): void {
     from.on('data', bytes => {
+      this.bytes += bytes.length
+      const onArrival = onSent()
       this.#late(() => {
+        onArrival()
         if (!to.write(bytes)) from.pause()
       })
     })
