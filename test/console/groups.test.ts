@@ -50,6 +50,8 @@ test("the console shows a group's offsets and members, and resets the offsets on
   await page.getByRole('spinbutton', { name: 'Offset' }).fill('300')
   await page.getByText('The group will read 360 records again and skip 250 records.').waitFor()
   await tab.check('group-reset')
+  // Hold one poll, so that the preview is out of date when it is confirmed.
+  await new Promise(held => page.route('**/reset?to=*', held, { times: 1 }))
   await commit(broker, 'billing', 'orders', [110])
   await dialogButton(page, 'Move 4 positions').click()
   await page.getByText('has moved in orders-0 since the preview').waitFor()

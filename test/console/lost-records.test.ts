@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { serveRegistry } from '../../src/services/registry/operations.ts'
-import { fill } from './groups.ts'
+import { commit, fill } from './groups.ts'
+import { logIn } from './login.ts'
 import { sharedTab } from './shared-tab.ts'
 
 const { broker, tab, page, dialog, api, button, dialogButton } = await sharedTab()
@@ -228,9 +229,23 @@ test('the console asks again if a topic has gained records since its figures wer
   await page.getByText('Deleted the topic raced').waitFor()
 })
 
-test("an error appears beside its field, in the console's words", async () => {
-  const errorOf = (label: string) =>
-    dialog.locator('.field', { has: page.getByLabel(label, { exact: true }) }).getByRole('alert')
+test('the dialog that resets a group counts the records that are written while it is open', async () => {
+  await broker.createTopic('skipped', { partitions: 1 })
+  await fill(broker, 'skipped', [10])
+  await commit(broker, 'skipping', 'skipped', [4])
+  await tab.go('/groups/skipping')
+  await button('Reset').click()
+  await dialog.getByLabel('Latest').check()
+  await dialog.getByText('skip 6 records').waitFor()
+  await fill(broker, 'skipped', [100])
+  await dialog.getByText('skip 106 records').waitFor()
+  await dialogButton('Cancel').click()
+})
+
+const errorOf = (label: string) =>
+  page.locator('.field', { has: page.getByLabel(label, { exact: true }) }).getByRole('alert')
+
+test('an error of a new topic appears beside its field', async () => {
   await tab.go('/topics')
   await button('Create topic').click()
   await dialog.getByLabel('Name').fill('no spaces')
@@ -245,4 +260,34 @@ test("an error appears beside its field, in the console's words", async () => {
   await dialogButton('Create topic').click()
   await dialog.waitFor({ state: 'detached' })
   assert.equal(broker.engine.topicByName('valid')?.configs.get('segment.ms'), '7200000')
+})
+
+// This test comes last, because its user turns authentication on.
+test("an error of an ACL, a user or an access check has its field's label in place of the API's name", async () => {
+  await broker.addUser('root', 'secret')
+  await tab.go('/access/acls')
+  await page.reload()
+  await logIn(tab, 'root', 'secret')
+  await button('Create ACL').click()
+  await dialog.getByLabel('User', { exact: true }).fill('ada')
+  await dialog.getByLabel('Name', { exact: true }).fill('orders')
+  await dialog.getByLabel('From address').fill('laptop')
+  await dialog.getByLabel('Read', { exact: true }).check()
+  await dialogButton('Create ACL').click()
+  assert.match(String(await errorOf('From address').textContent()), /^From address must be one IP address/)
+  await tab.check('acl-refused')
+  await dialogButton('Cancel').click()
+
+  await tab.go('/access/users')
+  await button('Create user').first().click()
+  await dialog.getByLabel('Name').fill('User:ada')
+  for (const label of ['Password', 'Repeat the password'])
+    await dialog.getByLabel(label, { exact: true }).fill('secret')
+  await dialogButton('Create user').click()
+  assert.match(String(await errorOf('Name').textContent()), /^Name must not contain a colon/)
+  await dialogButton('Cancel').click()
+
+  await tab.go('/access/check?user=ada&name=orders&host=laptop')
+  await page.locator('.field').getByText('From address must be one IP address.').waitFor()
+  assert.equal(await page.getByRole('alert').count(), 0)
 })

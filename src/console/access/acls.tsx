@@ -274,20 +274,35 @@ function CreateAcl({ onClose }: { readonly onClose: () => void }) {
       <div class="fields">
         <Input
           label="User"
+          about="principal"
           value={user}
           onChange={setUser}
           suggestions={userNames}
           required
           help="* for every user, Group:NAME for a group"
         />
-        <Input label="From address" value={host} onChange={setHost} placeholder="Any; or 10.1.0.0/16" mono />
+        <Input
+          label="From address"
+          about="host"
+          value={host}
+          onChange={setHost}
+          placeholder="Any; or 10.1.0.0/16"
+          mono
+        />
       </div>
       <div class="fields">
         <Select label="Resource" options={resourceOptions} value={resourceType} onChange={setResourceType} />
         {!isCluster && <Select label="Match" options={matches} value={match} onChange={setMatch} />}
       </div>
       {!isCluster && match !== 'all' && (
-        <Input label={match === 'prefixed' ? 'Prefix' : 'Name'} value={name} onChange={setName} mono required />
+        <Input
+          label={match === 'prefixed' ? 'Prefix' : 'Name'}
+          about="resourceName"
+          value={name}
+          onChange={setName}
+          mono
+          required
+        />
       )}
       <fieldset class="access-operations">
         <legend>Operations</legend>

@@ -32,6 +32,7 @@ export function Check() {
     groups: groups.trim(),
   }
   const decision = useApi<AclDecision>(isComplete ? apiPath(['acls', 'decision'], query) : null)
+  const wrongHost = /^host (.*)/.exec(decision.problem?.message ?? '')?.[1]
   return (
     <Card title="May this user do that?" subtitle="The authorizer that checks Kafka clients gives the answer.">
       <div class="stack">
@@ -45,7 +46,14 @@ export function Check() {
           />
           <Select label="Resource" options={resourceOptions} value={resourceType} onChange={setType} />
           {!isCluster && <Input label="Name" value={name} onChange={setName} mono />}
-          <Input label="From address" value={host} onChange={setHost} placeholder="Optional" mono />
+          <Input
+            label="From address"
+            error={wrongHost && `From address ${wrongHost}.`}
+            value={host}
+            onChange={setHost}
+            placeholder="Optional"
+            mono
+          />
         </div>
         <TextArea
           label="Groups"
@@ -56,7 +64,7 @@ export function Check() {
         />
         <div class="stack access-answer" aria-live="polite">
           {isComplete ? (
-            <Loaded from={decision}>{answer => <Answer {...answer} />}</Loaded>
+            !wrongHost && <Loaded from={decision}>{answer => <Answer {...answer} />}</Loaded>
           ) : (
             <p class="muted">Enter a user{!isCluster && ' and a name'} to see the answer.</p>
           )}

@@ -172,7 +172,7 @@ function useNewPassword() {
   const differs = again !== password && again.length >= password.length
   const fields = (
     <>
-      <Input {...common} label="Password" value={password} onChange={setPassword} />
+      <Input {...common} label="Password" about="password" value={password} onChange={setPassword} />
       <Input
         {...common}
         label="Repeat the password"
@@ -217,6 +217,7 @@ function CreateUser({ isFirst, onClose }: { readonly isFirst: boolean; readonly 
       )}
       <Input
         label="Name"
+        about="name"
         value={typed}
         onChange={setName}
         required

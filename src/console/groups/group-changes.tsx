@@ -35,7 +35,11 @@ export function ResetDialog({ group, onClose }: GroupDialogProps) {
   const { query, choice, fields } = useTarget('Where to', resetTargets, topic !== '')
   const path = query && apiPath(['groups', id, 'reset'], { ...query, topic })
   // Active members keep committing offsets, so the reset preview is reloaded once all members have left the group.
-  const preview = useLoad(path && `${members.length > 0} ${path}`, signal => get<ResetPreview>(path as string, signal))
+  const preview = useLoad(
+    path && `${members.length > 0} ${path}`,
+    signal => get<ResetPreview>(path as string, signal),
+    { everyMs: 2_000 },
+  )
   // For a queue (share group), a reset to the current start offset is a change too: the queue forgets which later jobs
   // were finished.
   const moves = preview.data?.moves.filter(({ from, to }) => type === 'share' || from !== to) ?? []
