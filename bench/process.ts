@@ -11,9 +11,19 @@ export const cpuMs = (pid: number) => userAndSystemMs(pid, 14)
 /** The CPU time of a process's children that have ended. */
 export const endedChildrenCpuMs = (pid = process.pid) => userAndSystemMs(pid, 16)
 
-/** Those that its main thread has started. */
-export const childrenOf = (pid: number): number[] =>
-  (readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? []).map(Number)
+/** With that of the children of its main thread, whether they run or have ended. */
+export function familyCpuMs(pid: number): number {
+  const ofChild = (child: string) => {
+    try {
+      return cpuMs(Number(child))
+    } catch {
+      // It has ended since it was listed, and is counted below.
+      return 0
+    }
+  }
+  const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? ([] as string[])
+  return children.reduce((sum, child) => sum + ofChild(child), 0) + endedChildrenCpuMs(pid) + cpuMs(pid)
+}
 
 function userAndSystemMs(pid: number, userField: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')

@@ -7,7 +7,7 @@ import { kcat } from '../../test/support/kcat.ts'
 import { Link } from '../../test/support/link.ts'
 import { tempDir } from '../../test/support/temp-dir.ts'
 import { steadyPort, Tidelog } from '../../test/support/tidelog.ts'
-import { childrenOf, cpuMs, endedChildrenCpuMs } from '../process.ts'
+import { endedChildrenCpuMs, familyCpuMs } from '../process.ts'
 
 /** `schemas` is an empty topic, and `encoded` a full one for each schema, named as its subject. */
 export type Needs = 'empty' | 'full' | 'schemas' | 'encoded'
@@ -98,11 +98,11 @@ export class Site implements AsyncDisposable {
 
   /** So far. The CPU time is that of this process, of the commands that it has run, and of the broker with its children. */
   used() {
-    const pids = this.#brokerPid === undefined ? [] : [this.#brokerPid, ...childrenOf(this.#brokerPid)]
+    const brokerMs = this.#brokerPid === undefined ? 0 : familyCpuMs(this.#brokerPid)
     const { user, system } = process.cpuUsage()
     const ownMs = (user + system) / 1000 + endedChildrenCpuMs()
     return {
-      cpuMs: pids.reduce((sum, pid) => sum + cpuMs(pid) + endedChildrenCpuMs(pid), ownMs),
+      cpuMs: ownMs + brokerMs,
       roundTrips: this.#links.reduce((sum, link) => sum + link.roundTrips, 0),
       bytes: this.#links.reduce((sum, link) => sum + link.bytes, 0),
     }
