@@ -256,11 +256,12 @@ it('secrets in configs appear neither in the log nor in DescribeConfigs', async 
   await using dir = await tempDir()
   const secret = 'tell-nobody'
   const set = { 'ssl.key.password': secret, 'ssl.keystore.key': secret }
+  const inside = { listeners: 'INSIDE://127.0.0.1:0', 'listener.security.protocol.map': 'INSIDE:SASL_PLAINTEXT' }
   const refused = [
     { 'sasl.jaas.config': `org.apache.kafka.PlainLoginModule required password="${secret}";` },
     { 'ssl.truststore.password': secret },
     { 'ssl.keystore.pasword': secret },
-    { 'listener.name.inside.plain.sasl.jaas.config': secret },
+    { ...inside, 'listener.name.inside.plain.sasl.jaas.config': secret },
     set,
   ]
   for (const wrong of refused) {
@@ -270,7 +271,9 @@ it('secrets in configs appear neither in the log nor in DescribeConfigs', async 
     assert.ok(!`${stdout}${stderr}`.includes(secret), stderr)
   }
   const secrets = { TIDELOG_FIRST_USER: `admin:${secret}`, TIDELOG_SSL_KEY_PASSWORD: secret }
-  await using tidelog = await Tidelog.start({ dataDir: dir.path, env: secrets, flags: ['--log-level', 'trace'] })
+  // A setting for a listener that the broker does not have only causes a warning.
+  const flags = ['--log-level', 'trace', '--set', `listener.name.inside.plain.sasl.jaas.config=${secret}`]
+  await using tidelog = await Tidelog.start({ dataDir: dir.path, env: secrets, flags })
   await using admin = await KafkaClient.connect(tidelog.port)
   assert.equal(await logIn(admin, 'admin', secret), 'NONE')
   const described = await admin.call(apis.describeConfigs, 4, {
