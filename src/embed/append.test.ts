@@ -42,6 +42,7 @@ test('concurrent calls keep their order, and a refused record fails only its own
     { value: 'a compacted topic needs a key' },
     { key: 'b', value: '2' },
     { key: 'c', value: 'too large'.padEnd(2_000) },
+    { key: 'x', value: 'from next year', timestampMs: Date.now() + 365 * 86_400_000 },
     { key: 'd', value: '3' },
     [
       { key: 'e', value: '4' },
@@ -50,5 +51,16 @@ test('concurrent calls keep their order, and a refused record fails only its own
     { key: 'g', value: '6' },
   ].map(records => broker.produce('t', records))
   const outcomes = calls.map(call => call.then(([first]) => first?.offset).catch(error => error.code))
-  assert.deepEqual(await Promise.all(outcomes), [0, 'REFUSED', 1, 'TOO_LARGE', 2, 3, 5])
+  assert.deepEqual(await Promise.all(outcomes), [0, 'REFUSED', 1, 'TOO_LARGE', 'REFUSED', 2, 3, 5])
+})
+
+test('shared batches follow a max.message.bytes that was lowered after the first call', async () => {
+  await using broker = await startBroker()
+  await broker.createTopic('t')
+  await broker.produce('t', { value: 'first' })
+  const { id, version } = broker.engine.topicByName('t')!
+  await broker.engine.configureTopic(id, version, new Map([['max.message.bytes', '1000']]))
+  const counted = countBatches(broker, 't')
+  const places = await Promise.all(Array.from({ length: 20 }, () => broker.produce('t', { value: 'v'.repeat(600) })))
+  assert.deepEqual([places.length, counted.batches], [20, 20])
 })

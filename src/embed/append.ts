@@ -68,12 +68,16 @@ export async function append(gateway: Gateway, { topic, records, partition, majo
 }
 
 /** All calls for a partition go through its batcher, which keeps their order. A reset replaces the gateway. */
-const batchers = new WeakMap<Gateway, WeakMap<PartitionStore, AppendBatcher>>()
+const batchers = new WeakMap<Gateway, WeakMap<PartitionStore, { topic: Topic; readonly batcher: AppendBatcher }>>()
 
 function batcherOf(gateway: Gateway, topic: Topic, index: number, majority: Write['majority']): AppendBatcher {
   const store = topic.partitions[index]
   const known = store && batchers.get(gateway)?.get(store)
-  if (known !== undefined) return known
+  if (known !== undefined) {
+    // A change of its configs replaces the topic's object.
+    known.topic = topic
+    return known.batcher
+  }
   const send = async (records: readonly NewRecord[]) => {
     const untilMs = nodeClock.monotonicMs() + failoverMsMax
     const mayFailOver = () =>
@@ -83,10 +87,11 @@ function batcherOf(gateway: Gateway, topic: Topic, index: number, majority: Writ
     const why = `No leader of ${topic.name}-${index} has confirmed the records, which may or may not be stored.`
     throw new TidelogError('TIMED_OUT', `${why} (${done.error})`)
   }
-  const batcher = new AppendBatcher(send, () => {
-    const { maxMessageBytes, segmentBytes, segmentRecords } = topic.settings
+  const batcher: AppendBatcher = new AppendBatcher(send, () => {
+    const { maxMessageBytes, segmentBytes, segmentRecords } = entry.topic.settings
     return { maxMessageBytes: Math.min(maxMessageBytes, segmentBytes), segmentRecords }
   })
-  if (store !== undefined) batchers.set(gateway, (batchers.get(gateway) ?? new WeakMap()).set(store, batcher))
+  const entry = { topic, batcher }
+  if (store !== undefined) batchers.set(gateway, (batchers.get(gateway) ?? new WeakMap()).set(store, entry))
   return batcher
 }
