@@ -225,10 +225,12 @@ describe('tidelog produce and consume', { concurrency: 2 }, () => {
       '50000',
       '--delivery-timeout',
       '15s',
+      // The broker may hold back several rounds, and each would get a note.
+      '--quiet',
     ])
     assert.equal(refused.code, 1)
     const told =
-      /^(?:nothing was acknowledged for [^\n]*\n)?tidelog: [^\n]*\((?:KAFKA_STORAGE_ERROR|REQUEST_TIMED_OUT)\)[^\n]*; (\d+) records acknowledged: tides \[0\][^\n]*\n$/.exec(
+      /^tidelog: [^\n]*\((?:KAFKA_STORAGE_ERROR|REQUEST_TIMED_OUT)\)[^\n]*; (\d+) records acknowledged: tides \[0\][^\n]*\n$/.exec(
         refused.stderr,
       )
     assert.ok(told !== null, refused.stderr)

@@ -245,7 +245,10 @@ describe('the command line', { concurrency: 2 }, () => {
     })
 
     it('cluster health reports one healthy node, and fails if min.insync.replicas cannot be met', async () => {
-      assert.match(await at.cli.text(['cluster', 'info']), /^healthy {2}1 node, .*\n\nNODE .*\n +1 {2}up +leader /)
+      assert.match(
+        await at.cli.text(['cluster', 'info']),
+        /^healthy {2}1 node, .*\nfeature level 19\n\nNODE .*\n +1 {2}up +leader /,
+      )
       assert.equal(await at.cli.text(['cluster', 'health', '-o', 'name']), 'healthy\n')
       const strict = ['topic', 'create', 'strict', '--config', 'min.insync.replicas=2']
       assert.equal((await at.cli.run(strict)).code, 0)
