@@ -72,7 +72,7 @@ test('deleted, trimmed and expired records are erased from all disks and the obj
   await Promise.all(all.map(name => plant(cli, name, ...places[name.split('-')[1] as keyof typeof places])))
   const inStore = all.filter(name => !name.endsWith('-disk'))
   await eventually(waitMs, 'the uploads', () => foundIn(store, inStore).length === inStore.length, 200)
-  await cli.text(['backup', backups])
+  await cli.text(['backup', backups, '--one-node'])
   const [earlier] = readdirSync(backups).filter(name => /^\d/.test(name)) as [string]
   const backedUp = foundIn(join(backups, earlier), all)
   assert.ok(backedUp.includes('deleted-disk'))
@@ -94,7 +94,7 @@ test('deleted, trimmed and expired records are erased from all disks and the obj
   const onDisks = foundIn(cluster.dataDir, all).filter(name => name !== 'kept-diskless')
   assert.deepEqual(onDisks, ['kept-disk', 'kept-tiered'])
   assert.deepEqual(foundIn(store, all), ['kept-tiered', 'kept-diskless'])
-  await cli.text(['backup', backups])
+  await cli.text(['backup', backups, '--one-node'])
   const later = readdirSync(backups).find(name => /^\d/.test(name) && name !== earlier) as string
   assert.deepEqual(foundIn(join(backups, later), all), ['kept-disk', 'kept-tiered'])
   assert.deepEqual(foundIn(join(backups, earlier), all), backedUp)
