@@ -1,6 +1,7 @@
 // Makes the programs of dist/ out of the sources: a broker needs 600 of those, and starts in half the time with a few files. They lie side
 // by side in one folder, so that each finds the others whichever of them it has become a part of.
-import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
+import { hash } from 'node:crypto'
+import { copyFileSync, globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -70,12 +71,12 @@ const privateNamesKept = {
 /** Stack traces and profiles show these names. */
 const keepNames = { function: true, class: true }
 
-/** Only test runners load the second copy of the broker, so it keeps only the names of classes and public methods. */
+/** Only test runners load the second copy of the broker, so it keeps only the names of public methods. */
 const smallBroker = {
   name: 'small-broker',
   renderChunk(code, { fileName, moduleIds }) {
     if (!moduleIds.some(id => id.endsWith(join('src', 'embed', 'broker.ts')))) return null
-    return minifySync(fileName, code, { mangle: { toplevel: true, keepNames: { ...keepNames, function: false } } }).code
+    return minifySync(fileName, code, { mangle: { toplevel: true } }).code
   },
 }
 
@@ -89,6 +90,13 @@ const sharedErrors = {
 }
 
 const root = fileURLToPath(new URL('..', import.meta.url))
+
+/**
+ * Ends the name of each chunk, so that a running broker cannot load one of another build. A hash for each chunk would
+ * not compress, and hundreds of imports repeat them.
+ */
+const inputs = globSync(['src/**/*.ts', 'scripts/bundle.mjs', 'package-lock.json'], { cwd: root }).sort()
+const buildId = hash('sha256', Buffer.concat(inputs.map(file => readFileSync(join(root, file))))).slice(0, 8)
 
 /** `bundled`: the packages that become part of the output. */
 function bundle({ names, format, ending, bundled = [], plugins = [], sources = entries, dir = 'dist' }) {
@@ -108,9 +116,7 @@ function bundle({ names, format, ending, bundled = [], plugins = [], sources = e
       dir,
       format,
       entryFileNames: `[name].${ending}`,
-      chunkFileNames: `[name]-[hash].${ending}`,
-      // Hundreds of imports repeat the hashes, which do not compress.
-      hashCharacters: 'hex',
+      chunkFileNames: `[name]-${buildId}.${ending}`,
       dynamicImportInCjs: false,
       keepNames: true,
       comments: false,
