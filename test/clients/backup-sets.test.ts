@@ -1,125 +1,26 @@
 /** `tidelog backup --all-nodes` with real processes: four nodes with two replicas, so that no node has everything. */
 import assert from 'node:assert/strict'
-import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import { beginBackupApi } from '../../src/broker/internal/messages.ts'
+import {
+  assertComplete,
+  assertFails,
+  backUp,
+  FourNodes,
+  filesIn,
+  flipByte,
+  offline,
+  setsIn,
+  small,
+  waitMs,
+  words,
+} from '../support/backup-sets.ts'
 import { Cli } from '../support/cli.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
-import { Machines } from '../support/machines.ts'
-import { isHistoryMissing, programOf } from '../support/released-program.ts'
-import { quick } from '../support/stored.ts'
-import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { eventually } from '../support/waiting.ts'
-
-interface Made {
-  readonly path: string
-  readonly complete: boolean
-  readonly parts: readonly { readonly node: number; readonly takenAtMs: number }[]
-  readonly missingNodes: readonly number[]
-  readonly removed: readonly string[]
-  readonly spared: readonly string[]
-}
-
-const waitMs = 60_000
-const small = { 'tidelog.journal.bytes': 16 << 20, 'offsets.topic.num.partitions': 2 }
-const offline = new Cli('')
-const words = (line: string) => line.split(' ')
-const setsIn = (folder: string) => readdirSync(folder).filter(name => name.startsWith('set-'))
-const filesIn = (folder: string, ending: string) =>
-  readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter(path => path.endsWith(ending))
-
-async function backUp(cli: Cli, line: string, code = 0): Promise<Made & { readonly stderr: string }> {
-  const { stdout, stderr, ...ended } = await cli.run(words(`backup ${line} --all-nodes -o json`))
-  assert.equal(ended.code, code, stderr)
-  return { ...JSON.parse(stdout), stderr }
-}
-
-async function assertFails(line: string, code: number, why: RegExp, cli = offline): Promise<void> {
-  const ended = await cli.run(words(line))
-  assert.equal(ended.code, code, ended.stderr)
-  assert.match(ended.stderr, why)
-}
-
-const assertComplete = async (path: string) =>
-  assert.match(await offline.text(['inspect', '--check', path]), /backup set +\d+ +complete$/m)
-
-function flipByte(path: string): void {
-  const bytes = readFileSync(path)
-  bytes.writeUInt8(bytes.readUInt8(bytes.length - 2) ^ 1, bytes.length - 2)
-  writeFileSync(path, bytes)
-}
-
-/** Node 4 is a learner without the broker role. */
-class FourNodes {
-  dir = ''
-  cluster!: Machines
-  cli = offline
-  readonly acknowledged: string[] = []
-  readonly #cleanups = new AsyncDisposableStack()
-
-  async start(release?: string): Promise<void> {
-    this.dir = this.#cleanups.use(await tempDir()).path
-    const source = this.#cleanups.use(await tempDir()).path
-    const earlier = release === undefined ? {} : { program: programOf(release, source), under: [process.execPath] }
-    this.cluster = this.#cleanups.use(await Machines.layOut({ dir: this.dir, nodes: 4, canBeCut: false, set: small }))
-    for (const node of this.cluster.nodes) {
-      const roles = node.nodeId === 4 ? ['--roles', 'storage'] : []
-      node.options = { ...node.options, ...earlier, flags: [...(node.options.flags ?? []), ...roles] }
-    }
-    await this.cluster.startAll()
-    this.cli = new Cli(`127.0.0.1:${this.cluster.node(1).port}`)
-    await this.healthy()
-    await this.run('topic create orders --partitions 8 --replication-factor 2 --config tidelog.segment.records=5')
-    for (let round = 0; round < 3; round++) await this.write()
-  }
-
-  stop = () => this.#cleanups.disposeAsync()
-  at = (name: string) => join(this.dir, name)
-  run = (line: string, input = '') => this.cli.text(words(line), input)
-  healthy = () => this.run('cluster health --wait 100s')
-
-  async write(): Promise<void> {
-    const values = Array.from({ length: 80 }, (_, index) => `${this.acknowledged.length + index}`)
-    await this.run('produce orders -K :', values.map(value => `${value}:${value}\n`).join(''))
-    this.acknowledged.push(...values)
-  }
-
-  /** Loses all disks, restores the nodes `restored`, and starts all nodes. */
-  async restore(from: string, restored = [1, 2, 3, 4]): Promise<void> {
-    for (const node of this.cluster.nodes) await node.kill()
-    for (const { nodeId, options } of this.cluster.nodes) {
-      rmSync(options.dataDir, { recursive: true })
-      if (restored.includes(nodeId))
-        await offline.text(words(`restore ${from} --node-id ${nodeId} --data-dir ${options.dataDir} --all-nodes`))
-    }
-    await this.cluster.startAll()
-    await this.healthy()
-  }
-
-  async assertHas(values: readonly string[]): Promise<void> {
-    const read = new Set((await this.run('consume orders')).split('\n'))
-    assert.deepEqual(
-      values.filter(value => !read.has(value)),
-      [],
-    )
-  }
-
-  /** Backs up while a client writes, and restores everything that was acknowledged before. */
-  async assertRoundTrip(folder: string): Promise<void> {
-    const due = [...this.acknowledged]
-    let isDone = false
-    const made = backUp(this.cli, folder).finally(() => {
-      isDone = true
-    })
-    await Promise.all([made, eventually(waitMs, 'the set', () => this.write().then(() => isDone), 1)])
-    await assertComplete((await made).path)
-    await this.restore(folder)
-    await this.assertHas(due)
-    this.acknowledged.length = due.length
-  }
-}
 
 describe('a set of all nodes', () => {
   const nodes = new FourNodes()
@@ -274,72 +175,4 @@ describe('a set of all nodes', () => {
     assert.match(stderr, /node 2 is missing: .*give each node’s own address in --brokers/)
     await backUp(new Cli(nodes.cluster.address), at('one-address'))
   })
-})
-
-describe('a set of nodes that run release 0.9.0', { skip: isHistoryMissing('e36d1f0') }, () => {
-  const nodes = new FourNodes()
-  before(() => nodes.start('e36d1f0'))
-  after(nodes.stop)
-
-  it('is complete, and restores the cluster', () => nodes.assertRoundTrip(nodes.at('sets')))
-})
-
-describe('a set of a standalone broker', () => {
-  it('needs the object store for released segments, and `inspect --check` lists it', async () => {
-    await using dir = await tempDir()
-    const store = join(dir.path, 'store')
-    const options = { dataDir: join(dir.path, 'data'), set: { ...small, ...quick }, flags: ['--store', store] }
-    await using broker = await Tidelog.start(options)
-    await using client = await KafkaClient.connect(broker.port)
-    const cli = new Cli(broker.address)
-    const configs = { 'remote.storage.enable': 'true', 'local.retention.ms': 1, 'tidelog.segment.records': 1 }
-    await client.createTopic('clicks', 1, { ...configs, 'file.delete.delay.ms': 0 })
-    for (const value of ['one', 'two', 'three']) await cli.text(words(`produce clicks -v ${value}`))
-    await eventually(waitMs, 'local retention', async () => (await client.earliestLocal('clicks', 0)) >= 1)
-    const hasFirst = () => filesIn(options.dataDir, '.log').some(path => path.includes('0'.repeat(20)))
-    await eventually(waitMs, 'the deletion of the first segment', () => !hasFirst())
-    const { path, stderr } = await backUp(cli, join(dir.path, 'sets'))
-    assert.match(stderr, /only the object store has \d segments?: clicks-0 at offsets 0 to 0/)
-    await broker.stop()
-    await assertComplete(path)
-    const moved = join(dir.path, 'moved')
-    renameSync(store, moved)
-    await assertFails(`inspect --check ${path}`, 1, /the object store/)
-    assert.ok(!existsSync(store))
-    await offline.text(words(`inspect --check ${path} --store ${moved}`))
-    for (const object of filesIn(moved, '').filter(key => /\/p\/[^/]+\/\d/.test(key))) rmSync(join(moved, object))
-    const gone = /neither a part nor the object store .* has \d segments?: clicks-0 at offsets 0 to 0/
-    await assertFails(`inspect --check ${path} --store ${moved}`, 1, gone)
-  })
-
-  it('is incomplete for as long as the broker has a corrupt file, and then gets the repaired one', async () => {
-    await using dir = await tempDir()
-    const [dataDir, folder] = [join(dir.path, 'data'), join(dir.path, 'sets')]
-    await using broker = await Tidelog.start({ dataDir, set: small })
-    const cli = new Cli(broker.address)
-    await cli.text(words('topic create orders --config tidelog.segment.records=1'))
-    for (const value of ['one', 'two']) await cli.text(words(`produce orders -v ${value}`))
-    const seal = await eventually(waitMs, 'a seal file', () => filesIn(dataDir, '.seal')[0] ?? null)
-    const log = join(dataDir, seal.replace('.seal', '.log'))
-    flipByte(log)
-    for (let run = 0; run < 2; run++)
-      assert.match((await backUp(cli, `${folder} --keep 1`, 1)).stderr, /has 1 corrupt file/)
-    await assertFails(`restore ${folder} -D ${join(dir.path, 'none')}`, 5, /no set is complete/)
-    flipByte(log)
-    assert.equal(setsIn(folder).length, 1)
-    assert.equal((await backUp(cli, `${folder} --keep 1`)).removed.length, 1)
-    await assertComplete(folder)
-    await offline.text(words(`restore ${folder} -D ${join(dir.path, 'restored')}`))
-  })
-})
-
-it('a stateless cluster has no sets, and the error names the backup of its store', async () => {
-  await using dir = await tempDir()
-  const flags = ['--stateless', '--store', join(dir.path, 'store')]
-  await using broker = await Tidelog.start({ dataDir: join(dir.path, 'data'), flags })
-  const cli = new Cli(broker.address)
-  await cli.text(words('produce orders -v first --create'))
-  const { code, stderr } = await cli.run(words(`backup ${join(dir.path, 'sets')} --all-nodes`))
-  assert.equal(code, 2, stderr)
-  await offline.text(words(`backup ${join(dir.path, 'sets')} --store ${/--store '(.*)'/.exec(stderr)?.[1]}`))
 })
