@@ -20,9 +20,7 @@ const loaded = new Set<string>()
 registerHooks({
   load(url, context, next) {
     if (
-      /avsc|protobufjs|ajv|platform\/schemas|services\/registry\/(?!handler|messages|summary)|compute\/schema-/.test(
-        url,
-      )
+      /avsc|protobufjs|ajv|formats\/schemas|services\/registry\/(?!handler|messages|summary)|compute\/schema-/.test(url)
     )
       loaded.add(url)
     return next(url, context)

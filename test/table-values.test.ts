@@ -12,8 +12,8 @@ import {
   serializers,
   spelled,
   zone,
-} from '../src/platform/tables/testing/serializers.ts'
-import { newestTable, rowsIn } from '../src/platform/tables/testing/table.ts'
+} from '../src/formats/tables/testing/serializers.ts'
+import { newestTable, rowsIn } from '../src/formats/tables/testing/table.ts'
 
 type Model = ScalarKind | { readonly items: Model } | { readonly fields: Readonly<Record<string, Model>> }
 

@@ -34,12 +34,13 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   services: [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker'],
   assembly: [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker', 'services'],
   link: ['base', 'io', 'wire', 'log', 'config', 'broker', 'services'],
-  platform: pure,
+  formats: ['base', 'io', 'wire'],
+  platform: [...pure, 'formats'],
   server: [...pure, 'platform'],
   clients: ['base', 'io', 'wire', 'platform'],
   nestjs: ['base', 'platform', 'clients'],
   embed: [...pure, 'platform', 'server', 'clients'],
-  cli: [...pure, 'platform', 'server', 'clients', 'embed'],
+  cli: [...pure, 'formats', 'platform', 'server', 'clients', 'embed'],
   // It runs in the browser, and shares only the types of responses with the broker.
   console: [],
   // It lies beside src/.

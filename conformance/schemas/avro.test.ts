@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import fc from '../../src/base/testing/fast-check.ts'
-import { avro } from '../../src/platform/schemas/avro/format.ts'
+import { avro } from '../../src/formats/schemas/avro/format.ts'
 import { outputOf, prepared } from './tools.ts'
 
 const verdictsMin = 10_000

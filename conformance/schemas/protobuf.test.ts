@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { it } from 'node:test'
 import protobufjs from 'protobufjs'
-import { decodeFile } from '../../src/platform/schemas/protobuf/descriptor.ts'
-import { protobuf } from '../../src/platform/schemas/protobuf/format.ts'
-import { protoSamples } from '../../src/platform/schemas/protobuf/testing/samples.ts'
+import { decodeFile } from '../../src/formats/schemas/protobuf/descriptor.ts'
+import { protobuf } from '../../src/formats/schemas/protobuf/format.ts'
+import { protoSamples } from '../../src/formats/schemas/protobuf/testing/samples.ts'
 import { bufBuild, outputOf, prepared } from './tools.ts'
 
 type Files = Readonly<Record<string, string>>

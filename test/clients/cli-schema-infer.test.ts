@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { rowsIn } from '../../src/formats/tables/testing/table.ts'
 import { startBroker } from '../../src/index.ts'
-import { rowsIn } from '../../src/platform/tables/testing/table.ts'
 import { Cli } from '../support/cli.ts'
 
 test('the registry accepts the corrections that `schema infer` advises, and each field fills one column', async () => {

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { rowsIn } from '../../src/platform/tables/testing/table.ts'
+import { rowsIn } from '../../src/formats/tables/testing/table.ts'
 import { type ConnectOptions, connect } from '../../src/queue.ts'
 import { decodeManifest, decodeManifestList } from '../../src/services/tables/manifests.ts'
 import { buildBatch } from '../../src/wire/build-batch.ts'

@@ -1,7 +1,7 @@
 /** A Protobuf schema whose nested messages follow a map field, in the forms that clients send, and how clients number them. */
 import assert from 'node:assert/strict'
-import { decodeFile, encodeFile, type File } from '../../src/platform/schemas/protobuf/descriptor.ts'
-import { protobuf } from '../../src/platform/schemas/protobuf/format.ts'
+import { decodeFile, encodeFile, type File } from '../../src/formats/schemas/protobuf/descriptor.ts'
+import { protobuf } from '../../src/formats/schemas/protobuf/format.ts'
 import type { registryAt } from './registry.ts'
 
 export const userAgents = { java: 'Java/21.0.4', python: 'python-httpx/0.28.1', javascript: 'axios/1.8.2' }

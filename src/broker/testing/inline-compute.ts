@@ -12,7 +12,7 @@ import { timesOfRecords } from '../../wire/record-times.ts'
 export function inlineTableWork(): TableWork {
   let loaded: Promise<TableJobs> | null = null
   return async (name, job) => {
-    loaded ??= import('../../platform/tables/format.ts').then(({ tableFormat }) => tableJobs(tableFormat, decompress))
+    loaded ??= import('../../formats/tables/format.ts').then(({ tableFormat }) => tableJobs(tableFormat, decompress))
     return (await loaded)[name](job as never) as never
   }
 }

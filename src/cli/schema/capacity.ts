@@ -2,7 +2,7 @@
 import { exitCodes } from '../../base/errors.ts'
 import { bytesOf } from '../../cluster/schemas/stored-registry.ts'
 import { bytesPerVersion } from '../../cluster/schemas/types.ts'
-import { compactJson } from '../../platform/schemas/json-text.ts'
+import { compactJson } from '../../formats/schemas/json-text.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import type { Capacity } from '../../services/registry/operations.ts'
 import { schemaIn } from '../../services/registry/request.ts'

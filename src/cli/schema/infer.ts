@@ -1,7 +1,7 @@
 /** `schema infer`: prints a JSON Schema that gives a table columns for a sample of a topic's values. */
 import { exitCodes } from '../../base/errors.ts'
 import { printable } from '../../base/printable.ts'
-import { limits } from '../../platform/tables/decoders/shapes.ts'
+import { limits } from '../../formats/tables/decoders/shapes.ts'
 import { withCluster } from '../client/connection.ts'
 import { readPartitions } from '../consume/partition-reader.ts'
 import { attempt, CliError, interruptedExitCode } from '../terminal/failure.ts'

@@ -1,10 +1,11 @@
 /** Tries the schemas of a sample on the encoder of a table, and cuts them until it takes one. */
+
+import { decode } from '../../formats/tables/decoders/by-schema.ts'
+import { limits } from '../../formats/tables/decoders/shapes.ts'
+import { tableFormat } from '../../formats/tables/format.ts'
+import { membersOf } from '../../formats/tables/parquet/file.ts'
 import type { KnownSchema } from '../../io/schemas.ts'
 import type { ColumnType, EncodedRows } from '../../io/table-format.ts'
-import { decode } from '../../platform/tables/decoders/by-schema.ts'
-import { limits } from '../../platform/tables/decoders/shapes.ts'
-import { tableFormat } from '../../platform/tables/format.ts'
-import { membersOf } from '../../platform/tables/parquet/file.ts'
 import type { JsonSample, Place } from './json-sample.ts'
 import { type Draft, drafter, type Finding, strayShare } from './sample-schema.ts'
 

@@ -1,7 +1,7 @@
 /** Counts what a sample of JSON values has in each place, as the decoder of a table reads it. */
-import type { SchemaSource } from '../../io/schemas.ts'
-import { Cursor } from '../../platform/schemas/cursor.ts'
-import { type Decoded, decode } from '../../platform/tables/decoders/by-schema.ts'
+
+import { Cursor } from '../../formats/schemas/cursor.ts'
+import { type Decoded, decode } from '../../formats/tables/decoders/by-schema.ts'
 import {
   acceptBytes,
   doubleAt,
@@ -12,9 +12,10 @@ import {
   type Start,
   stringAt,
   wordAt,
-} from '../../platform/tables/decoders/json-tokens.ts'
-import { limits, Misfit } from '../../platform/tables/decoders/shapes.ts'
-import { utc } from '../../platform/tables/decoders/times.ts'
+} from '../../formats/tables/decoders/json-tokens.ts'
+import { limits, Misfit } from '../../formats/tables/decoders/shapes.ts'
+import { utc } from '../../formats/tables/decoders/times.ts'
+import type { SchemaSource } from '../../io/schemas.ts'
 
 const noCounts = {
   ...{ null: 0, boolean: 0, number: 0, string: 0, array: 0, object: 0 },

@@ -1,5 +1,5 @@
 /** Chooses a JSON Schema for each place of a sample, and notes what it had to guess or leave out. */
-import { limits } from '../../platform/tables/decoders/shapes.ts'
+import { limits } from '../../formats/tables/decoders/shapes.ts'
 import { merged, type Place } from './json-sample.ts'
 
 export type Reason =

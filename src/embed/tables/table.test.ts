@@ -3,8 +3,8 @@ import { existsSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { MarkerWriter } from '../../coordinator/transactions/marker-writer.ts'
+import { rowsIn } from '../../formats/tables/testing/table.ts'
 import { connect } from '../../kafka.ts'
-import { rowsIn } from '../../platform/tables/testing/table.ts'
 import { type EmbeddedBroker, startBroker } from '../broker.ts'
 
 const configs = { 'tidelog.table': true }

@@ -1,7 +1,8 @@
 /** The names that serializers put into a subject with RecordNameStrategy or TopicRecordNameStrategy. */
+
+import { readJson } from '../../formats/schemas/json-text.ts'
+import { messageNames } from '../../formats/schemas/protobuf/format.ts'
 import type { SchemaType } from '../../io/schemas.ts'
-import { readJson } from '../schemas/json-text.ts'
-import { messageNames } from '../schemas/protobuf/format.ts'
 
 /** `imported` is the text of the schema's only reference. Throws if the schema does not parse. */
 export function recordNamesOf(type: SchemaType, text: string, imported: string | null): string[] {

@@ -2,6 +2,19 @@
 import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { asError, TidelogError } from '../../base/errors.ts'
+import { encodeAvro } from '../../formats/schemas/avro/encode.ts'
+import { type AvroSchema, avro } from '../../formats/schemas/avro/format.ts'
+import type { Format } from '../../formats/schemas/format.ts'
+import { jsonEncoder, unvalidatedJson } from '../../formats/schemas/json/encode.ts'
+import { jsonSchema } from '../../formats/schemas/json/format.ts'
+import { protobufEncoder } from '../../formats/schemas/protobuf/encode.ts'
+import {
+  type ProtobufSchema,
+  protobuf,
+  serializedWithEntriesLast,
+  withAgreedIndexes,
+} from '../../formats/schemas/protobuf/format.ts'
+import { earlyEntries } from '../../formats/schemas/protobuf/indexes.ts'
 import type { Framed } from '../../io/schema-framing.ts'
 import {
   type Decoded,
@@ -17,19 +30,6 @@ import {
   type SchemasById,
   type SchemaType,
 } from '../../io/schemas.ts'
-import { encodeAvro } from '../schemas/avro/encode.ts'
-import { type AvroSchema, avro } from '../schemas/avro/format.ts'
-import type { Format } from '../schemas/format.ts'
-import { jsonEncoder, unvalidatedJson } from '../schemas/json/encode.ts'
-import { jsonSchema } from '../schemas/json/format.ts'
-import { protobufEncoder } from '../schemas/protobuf/encode.ts'
-import {
-  type ProtobufSchema,
-  protobuf,
-  serializedWithEntriesLast,
-  withAgreedIndexes,
-} from '../schemas/protobuf/format.ts'
-import { earlyEntries } from '../schemas/protobuf/indexes.ts'
 import { type Packed, pack, unpack } from './packed.ts'
 import { recordNamesOf } from './record-names.ts'
 

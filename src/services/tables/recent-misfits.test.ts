@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { noColumns } from '../../platform/tables/columns.ts'
+import { noColumns } from '../../formats/tables/columns.ts'
 import { RecentMisfits } from './recent-misfits.ts'
 
 /** The fields that are reported `afterMs` after commits of so many rows, of which so many fail in the field `a`. */

@@ -35,18 +35,21 @@ import {
   type Value,
 } from './decoders/shapes.ts'
 import { TimeZone, utc } from './decoders/times.ts'
+import type { NoteDeadBuffer } from './parquet/chunk.ts'
 import { ParquetFile } from './parquet/file.ts'
 import { fieldWriters, type Write, writeNull } from './rows.ts'
 
-export const tableFormat: TableFormat = {
+export const tableFormatWith = (noteDeadBuffer?: NoteDeadBuffer): TableFormat => ({
   encoder: (columns, options = {}) =>
-    new Encoder(columns && options.correctsNames ? withCorrectedNames(columns) : columns, options),
+    new Encoder(columns && options.correctsNames ? withCorrectedNames(columns) : columns, options, noteDeadBuffer),
   merge({ fields }, files) {
     const merged = new ParquetFile(fields)
-    for (const file of files) merged.addFile(file)
+    for (const file of files) merged.addFile(file, noteDeadBuffer)
     return merged.finish()
   },
-}
+})
+
+export const tableFormat = tableFormatWith()
 
 const named = (types: Record<string, string | Shape>) =>
   structOf(
@@ -100,6 +103,7 @@ interface Typed extends Decoded {
 class Encoder implements RowEncoder {
   readonly neededSchemas: readonly number[]
   readonly #zone: Pick<TimeZone, 'offsetMsOf'> | undefined
+  readonly #noteDeadBuffer: NoteDeadBuffer | undefined
   #columns: Columns
   #file: ParquetFile
   readonly #own: Plan
@@ -113,7 +117,8 @@ class Encoder implements RowEncoder {
   readonly #misfits = new Map<string, FieldMisfits>()
   #hasLocalTimes = false
 
-  constructor(before: Columns | null, { timeZone }: EncoderOptions) {
+  constructor(before: Columns | null, { timeZone }: EncoderOptions, noteDeadBuffer?: NoteDeadBuffer) {
+    this.#noteDeadBuffer = noteDeadBuffer
     this.#zone = timeZone === undefined ? undefined : timeZone === 'UTC' ? utc : new TimeZone(timeZone)
     // A table that began without `_timestamp` and `_type` never gets them, because a filter on them would miss its old rows.
     const hasAll = before === null || hasOwnColumn(before, '_type')
@@ -245,7 +250,7 @@ class Encoder implements RowEncoder {
     this.#plans[part].set(decoder, plan)
     if (typeof matched === 'string') return plan
     if (JSON.stringify(matched.columns.fields) !== JSON.stringify(this.#columns.fields)) {
-      this.#file = new ParquetFile(matched.columns.fields, this.#file)
+      this.#file = new ParquetFile(matched.columns.fields, this.#file, this.#noteDeadBuffer)
       this.#writers = new WeakMap()
     }
     this.#columns = matched.columns

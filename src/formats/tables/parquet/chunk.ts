@@ -6,7 +6,6 @@ import { constants, crc32, zstdCompressSync, zstdDecompressSync } from 'node:zli
 import { deserializeTCompactProtocol } from 'hyparquet/src/thrift.js'
 import { ByteWriter } from 'hyparquet-writer/src/bytewriter.js'
 import { writePageHeader } from 'hyparquet-writer/src/datapage.js'
-import { noteDeadBuffer } from '../../garbage.ts'
 import { Bounds } from './bounds.ts'
 import { Bytes, type Scalar, type Storage, storageOf } from './values.ts'
 
@@ -134,8 +133,16 @@ export class Chunk {
   }
 }
 
+/** Is told the size of each buffer that is no longer needed, so that its memory can be reused soon. */
+export type NoteDeadBuffer = (bytes: number) => void
+
 /** Reads what a `Chunk` wrote. */
-export function* pagesIn(bytes: Buffer, storage: Storage, levels: Levels): Generator<Page> {
+export function* pagesIn(
+  bytes: Buffer,
+  storage: Storage,
+  levels: Levels,
+  noteDeadBuffer?: NoteDeadBuffer,
+): Generator<Page> {
   const reader = { view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length), offset: 0 }
   while (reader.offset < bytes.length) {
     const { field_2: plainBytes, field_3: length, field_4: crc, field_5: header } = deserializeTCompactProtocol(reader)
@@ -149,7 +156,7 @@ export function* pagesIn(bytes: Buffer, storage: Storage, levels: Levels): Gener
     rest = readRuns(rest, definitions)
     if (storage.width === 1) rest = unpacked(rest, definitions.filter(level => level === levels.definition).length)
     yield { repetitions, definitions, values: rest }
-    noteDeadBuffer(plainBytes)
+    noteDeadBuffer?.(plainBytes)
   }
 }
 

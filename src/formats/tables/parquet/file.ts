@@ -12,7 +12,7 @@ import { ByteWriter } from 'hyparquet-writer/src/bytewriter.js'
 import { writeMetadata } from 'hyparquet-writer/src/metadata.js'
 import { invariant } from '../../../base/invariant.ts'
 import type { Column, ColumnStatistics, ColumnType, DataFile } from '../../../io/table-format.ts'
-import { Chunk, type Levels, type Page, pagesIn } from './chunk.ts'
+import { Chunk, type Levels, type NoteDeadBuffer, type Page, pagesIn } from './chunk.ts'
 import { boundBytes, decimalOf, type Storage, storageOf, typeOf } from './values.ts'
 
 /** A column, a list's element, or a map's key or value. */
@@ -56,7 +56,7 @@ export class ParquetFile {
   readonly #leaves: Leaf[] = []
 
   /** Takes over the rows of `earlier`, which must not be used afterwards. */
-  constructor(fields: readonly Column[], earlier?: ParquetFile) {
+  constructor(fields: readonly Column[], earlier?: ParquetFile, noteDeadBuffer?: NoteDeadBuffer) {
     const before = new Map((earlier ? earlier.#leaves : []).map(leaf => [leaf.id, leaf]))
     this.#schema = [{ name: 'table', num_children: fields.length }]
     const root = { id: rootId, repetition: 0, definition: 0 }
@@ -69,7 +69,7 @@ export class ParquetFile {
       const { chunk } = leaf
       const pages = () => {
         chunk.endPage()
-        return pagesIn(chunk.pages.content, chunk.storage, leaf)
+        return pagesIn(chunk.pages.content, chunk.storage, leaf, noteDeadBuffer)
       }
       for (const { id } of [leaf, ...leaf.parents])
         if (!stored.has(id)) stored.set(id, { storage: chunk.storage, pages })
@@ -88,7 +88,7 @@ export class ParquetFile {
   }
 
   /** Appends the rows of a file that this class wrote. */
-  addFile(file: Uint8Array): void {
+  addFile(file: Uint8Array, noteDeadBuffer?: NoteDeadBuffer): void {
     const bytes = Buffer.from(file.buffer, file.byteOffset, file.length)
     const metadata = parquetMetadata(bytes, { geoparquet: false })
     if (metadata.row_groups.length !== 1) throw new Error('a data file was written by another program')
@@ -108,7 +108,8 @@ export class ParquetFile {
         throw new Error(`a data file has the column ${element.name}, which the table lacks`)
       const { data_page_offset: start, total_compressed_size: length } = chunks.next().value!.meta_data!
       const storage = storageOf(type)
-      const pages = () => pagesIn(bytes.subarray(Number(start), Number(start + length)), storage, levels)
+      const pages = () =>
+        pagesIn(bytes.subarray(Number(start), Number(start + length)), storage, levels, noteDeadBuffer)
       for (const id of within) if (!stored.has(id)) stored.set(id, { storage, pages })
     }
     for (const child of parquetSchema(metadata).children) visit(child, { repetition: 0, definition: 0 }, [rootId])
