@@ -13,9 +13,15 @@ export const subjects: readonly (readonly [patterns: readonly string[], suites: 
     ['src/{log,engine}/compaction/**', 'src/coordinator/transactions/**'],
     'sim sim-nodes transactions transactions-cluster applications',
   ],
-  [['src/{objects,platform/store,engine/tiering,engine/rewriting}/**'], 'store other-stores sim sim-nodes clients'],
   [
-    ['src/{engine/diskless,engine/stateless,objects/journal}/**'],
+    [
+      'src/{objects,restore/from-store,platform/store,engine/tiering,engine/rewriting}/**',
+      'src/restore/{replacements,backup/point-in-time}.ts',
+    ],
+    'store other-stores sim sim-nodes clients',
+  ],
+  [
+    ['src/{engine/diskless,restore/stateless,restore/from-store,objects/journal}/**'],
     'sim sim-nodes kills-stateless conformance-stateless',
   ],
   [['src/platform/native/**'], 'sanitizers kills packages'],
@@ -23,12 +29,9 @@ export const subjects: readonly (readonly [patterns: readonly string[], suites: 
   // Clusters
   [['src/{raft,chain,cluster,node}/**'], 'sim-cluster search sim-nodes kills-cluster'],
   [['src/engine/**'], 'sim-nodes'],
-  [
-    ['src/{backup,engine/health,engine/integrity,engine/recovery,server/peers}/**'],
-    'sim-nodes kills-cluster operations clients',
-  ],
+  [['src/{restore,engine/health,engine/integrity,server/peers}/**'], 'sim-nodes kills-cluster operations clients'],
   [['src/node/conditions/**', 'src/cluster/control/sickness.ts'], 'degraded'],
-  [['src/{cluster/control,engine/joining}/**'], 'sim-cluster sim-large kills-elastic operations'],
+  [['src/{cluster/control,node/joining,restore/rejoin}/**'], 'sim-cluster sim-large kills-elastic operations'],
   [
     ['src/node/peer-*.ts', 'src/cluster/state/**', 'src/base/feature-levels.ts', 'src/broker/internal/**'],
     'operations upgrades',

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { samplesOf } from '../src/broker/testing/internal-samples.ts'
 import { ScriptedBrokers } from '../src/broker/testing/scripted-brokers.ts'
-import { isForTools } from '../src/engine/api/peer-api.ts'
+import { isForTools } from '../src/wire/internal/peer-api.ts'
 import recorded from './internal-requests.json' with { type: 'json' }
 
 test('every internal request, response and failure is encoded as recorded in internal-requests.json', async () => {

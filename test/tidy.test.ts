@@ -10,8 +10,9 @@ import { describe, it } from 'node:test'
 import { nestjsPeers } from '../scripts/client-packages.ts'
 import { filesIn, type Import, lineOf, parseSource, root, type Source, sourcesIn, targetOf } from './support/source.ts'
 
-const cores = ['base', 'io', 'wire', 'security', 'log', 'raft', 'chain', 'cluster', 'node', 'backup', 'objects']
-const pure = [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker', 'services', 'assembly', 'link']
+const cores = ['base', 'io', 'wire', 'security', 'log', 'raft', 'chain', 'cluster', 'node', 'objects']
+const belowEngine = [...cores, 'config', 'restore']
+const pure = [...belowEngine, 'queues', 'engine', 'coordinator', 'broker', 'services', 'assembly', 'link']
 
 /** Each module and the other modules that it may import. */
 const modules: Readonly<Record<string, readonly string[]>> = {
@@ -25,14 +26,14 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   chain: ['base', 'io', 'wire', 'log'],
   cluster: ['base', 'io', 'wire', 'security', 'log', 'raft', 'chain'],
   node: ['base', 'io', 'wire', 'security', 'log', 'raft', 'chain', 'cluster'],
-  backup: ['base', 'io', 'wire', 'log'],
   objects: ['base', 'io', 'wire', 'security', 'log', 'raft', 'chain', 'cluster', 'node'],
   config: ['base', 'io', 'wire', 'security', 'chain', 'cluster', 'node'],
-  engine: [...cores, 'config'],
+  restore: [...cores, 'config'],
+  engine: belowEngine,
   coordinator: ['base', 'io', 'wire', 'queues', 'chain', 'cluster', 'objects', 'config', 'engine'],
-  broker: [...cores, 'queues', 'config', 'engine', 'coordinator'],
-  services: [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker'],
-  assembly: [...cores, 'queues', 'config', 'engine', 'coordinator', 'broker', 'services'],
+  broker: [...belowEngine, 'queues', 'engine', 'coordinator'],
+  services: [...belowEngine, 'queues', 'engine', 'coordinator', 'broker'],
+  assembly: [...belowEngine, 'queues', 'engine', 'coordinator', 'broker', 'services'],
   link: ['base', 'io', 'wire', 'log', 'config', 'broker', 'services'],
   formats: ['base', 'io', 'wire'],
   platform: [...pure, 'formats'],

@@ -1,7 +1,8 @@
 /** Faults that occur without operator action. Each function starts a fault, lets it last for a while, and ends it. */
+
+import { isUndecided } from '../../src/base/faults.ts'
 import type { NodeId } from '../../src/base/ids.ts'
 import { asksForProducers } from '../../src/chain/queries.ts'
-import { isUndecided } from '../../src/engine/api/faults.ts'
 import type { Engine } from '../../src/engine/engine.ts'
 import type { SimulatedBucket } from '../../src/io/testing/object-store.ts'
 import { inputTopic } from '../transactions/workload.ts'

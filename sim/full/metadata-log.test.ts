@@ -5,7 +5,7 @@ import type { Engine } from '../../src/engine/engine.ts'
 import { MemoryDisk } from '../../src/io/testing/disk.ts'
 import type { SimulatedBucket } from '../../src/io/testing/object-store.ts'
 import { loadWhole } from '../../src/log/disk/whole-file.ts'
-import { restoreDisk } from '../../src/objects/restore/restoring.ts'
+import { restoreDisk } from '../../src/restore/from-store/restoring.ts'
 import { NodesRun } from './run.ts'
 import { finisherOf } from './testing/finish.ts'
 

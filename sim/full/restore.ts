@@ -3,8 +3,9 @@
  * restore --all-nodes`). All nodes must run again, with everything that was acknowledged before the first backup. Only
  * the main topic's clients keep running between the backups, because only their oracle can be told what may be lost.
  */
-import type { BackupService } from '../../src/backup/backups.ts'
+
 import { leastLeaderEpoch } from '../../src/cluster/generations.ts'
+import type { BackupService } from '../../src/restore/backup/backups.ts'
 import { padded } from '../single/scenarios/backup.ts'
 import { startLimitMs } from './cluster.ts'
 import { type NodesRun, topicName } from './run.ts'

@@ -2,8 +2,9 @@
  * A topic whose records expire during the run. No record may be deleted before it has expired by true time, and expired
  * records must be deleted eventually. After a restore, none may be deleted until an operator resumes retention.
  */
+
+import { isUndecided } from '../../src/base/faults.ts'
 import { clusterWide, configsWithoutPause, pausedUntilMs } from '../../src/cluster/broker-configs.ts'
-import { isUndecided } from '../../src/engine/api/faults.ts'
 import type { Feature, NodesCluster } from './cluster.ts'
 import { KafkaGateway, notIdempotent } from './kafka-gateway.ts'
 import { drawTopicConfigs } from './topics.ts'

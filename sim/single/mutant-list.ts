@@ -457,7 +457,7 @@ export const mutants: readonly Mutant[] = [
     name: 'a restore does not check whether another node claims the same era',
     scenario: 'two-restores',
     seedsMax: 40,
-    bug: edit('objects/restore/restoring.ts', 'return !isContested(', 'return era > 0 || !isContested('),
+    bug: edit('restore/from-store/restoring.ts', 'return !isContested(', 'return era > 0 || !isContested('),
   },
   {
     name: 'segment files are deleted without checking that their objects still exist',
@@ -519,7 +519,7 @@ export const mutants: readonly Mutant[] = [
     name: 'removes a file that a backup still needs',
     scenario: 'backup',
     seedsMax: 40,
-    bug: edit('backup/snapshot-disk.ts', 'kept === undefined || kept.place !== path', "path !== ''"),
+    bug: edit('restore/backup/snapshot-disk.ts', 'kept === undefined || kept.place !== path', "path !== ''"),
   },
   {
     name: 'zeroes a journal file that no entry pins, before a checkpoint table has freed it',

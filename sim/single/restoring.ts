@@ -10,8 +10,8 @@ import type { Disk } from '../../src/io/disk.ts'
 import type { ObjectStore } from '../../src/io/object-store.ts'
 import type { Random } from '../../src/io/random.ts'
 import { clustersIn } from '../../src/objects/metadata-folder.ts'
-import { restoreDisk } from '../../src/objects/restore/restoring.ts'
 import { retryingStore } from '../../src/objects/retry.ts'
+import { restoreDisk } from '../../src/restore/from-store/restoring.ts'
 
 interface RestoreDeps {
   readonly store: ObjectStore

@@ -6,7 +6,7 @@
  * A dead process's operations never resolve and its timers never fire. Callers that wait for it are notified that it
  * died.
  */
-import type { BackupService } from '../../src/backup/backups.ts'
+
 import { invariant } from '../../src/base/invariant.ts'
 import type { Prng } from '../../src/base/prng.ts'
 import type { TransactionalAppends } from '../../src/broker/records/transactional-appends.ts'
@@ -22,6 +22,7 @@ import type { Random } from '../../src/io/random.ts'
 import { type Fault, MemoryDisk, type MemoryDiskOptions, type Operation } from '../../src/io/testing/disk.ts'
 import { FileSystem } from '../../src/io/testing/file-system.ts'
 import { SimulatedBucket } from '../../src/io/testing/object-store.ts'
+import type { BackupService } from '../../src/restore/backup/backups.ts'
 import type { TextService } from '../../src/services/text/text-service.ts'
 import { Scheduler } from '../testing/scheduler.ts'
 import type { HistoryEvent } from './history.ts'

@@ -76,7 +76,7 @@ export const yearMutants: readonly NodesMutant[] = [
     'false',
   ]),
   bug('a restore does not read merged objects', season, 'a restored backup lacks', [
-    'objects/replacements.ts',
+    'restore/replacements.ts',
     'extend([], base)',
     '',
   ]),

@@ -1,5 +1,6 @@
 /** Builds a broker on an open engine: the coordinators, the queues, the relay, and the handlers that use them. */
 
+import { isFatal } from '../base/faults.ts'
 import type { NodeId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import type { Rope } from '../base/rope.ts'
@@ -36,7 +37,6 @@ import { DanglingTransactions } from '../coordinator/transactions/dangling-trans
 import { HangingTransactions } from '../coordinator/transactions/hanging-transactions.ts'
 import { MarkerWriter } from '../coordinator/transactions/marker-writer.ts'
 import type { BrokerEvent } from '../engine/api/events.ts'
-import { isFatal } from '../engine/api/faults.ts'
 import { RequestForwarder } from '../engine/api/forward.ts'
 import type { FaultHooks } from '../engine/api/refusals.ts'
 import type { Storage } from '../engine/api/storage.ts'

@@ -111,7 +111,7 @@ export type RestoredSegmentRow = CommandOf<'restoreChain'>['segments'][number]
 
 /**
  * Makes a restored partition's chain match the replicas in the nodes' backups, which the proposing node has compared
- * (`engine/recovery/restore/plan.ts`). Refused unless the result is a chain.
+ * (`restore/from-backups/plan.ts`). Refused unless the result is a chain.
  */
 export function restoreChain(
   metadata: MetadataState,

@@ -9,15 +9,15 @@
  * stages had at the previous check.
  */
 
+import { canWait } from '../base/faults.ts'
 import type { Offset } from '../base/ids.ts'
 import { isDiskless, type Partition as PartitionRecord } from '../chain/segment.ts'
 import { type ErasureSettings, erasureWaitMs, rewriteWaitMs } from '../config/erasure-settings.ts'
 import type { Clock } from '../io/clock.ts'
 import { ServiceLifetime } from '../io/lifetime.ts'
 import { Turns } from '../io/turns.ts'
+import type { ClusterNote } from '../wire/internal/cluster-findings.ts'
 import { batchHeaderBytes } from '../wire/record-batch.ts'
-import type { ClusterNote } from './api/cluster-findings.ts'
-import { canWait } from './api/faults.ts'
 import type { Erasure } from './api/services.ts'
 import type { Compactor } from './compaction/compactor.ts'
 import { segmentToEmpty } from './compaction/emptied-segment.ts'

@@ -7,13 +7,13 @@
  * Only the controller does this, so that nodes with different broker configs do not undo each other's changes.
  */
 
+import { isUndecided } from '../base/faults.ts'
 import type { ReplicationConfig } from '../chain/segment.ts'
 import type { Topic } from '../cluster/state/topics.ts'
 import { type ClusterSize, clusterSizeOf, replicationFor } from '../config/min-insync.ts'
 import { type Clock, sleep } from '../io/clock.ts'
 import { ServiceLifetime } from '../io/lifetime.ts'
 import type { Node } from '../node/node.ts'
-import { isUndecided } from './api/faults.ts'
 import type { Storage } from './api/storage.ts'
 import { proposeConfigs } from './topics.ts'
 

@@ -4,8 +4,8 @@ import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
 import type { Command } from '../cluster/commands.ts'
 import { ManualClock } from '../io/testing/clock.ts'
+import { skipProducerIds } from '../restore/new-generation.ts'
 import { ProducerIdAllocator } from './producer-ids.ts'
-import { skipProducerIds } from './recovery/new-generation.ts'
 
 test('producer ids come from allocated blocks and are unique under concurrent requests', async () => {
   let blocks = 0

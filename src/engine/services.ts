@@ -3,8 +3,6 @@
  * `min.insync.replicas`. They are created before the `Node`, and started when it may serve clients.
  */
 
-import { BackupService } from '../backup/backups.ts'
-import type { SnapshotDisk } from '../backup/snapshot-disk.ts'
 import type { NodeId, SegmentId } from '../base/ids.ts'
 import type { Command } from '../cluster/commands.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
@@ -17,6 +15,9 @@ import type { LogStore } from '../log/log-store.ts'
 import type { LocalReplicas } from '../node/local-replicas.ts'
 import type { Node } from '../node/node.ts'
 import { ByteRateLimiter } from '../objects/byte-rate-limiter.ts'
+import { BackupService } from '../restore/backup/backups.ts'
+import type { SnapshotDisk } from '../restore/backup/snapshot-disk.ts'
+import { RetentionPause, type RetentionPauseDeps } from '../restore/retention-pause.ts'
 import type { BrokerEvent } from './api/events.ts'
 import type { Holds } from './api/holds.ts'
 import type { RemoteReplicas, Topic } from './api/storage.ts'
@@ -30,9 +31,8 @@ import { nodeHealthApi } from './health/node-health.ts'
 import { ReplicaIntegrity } from './integrity/integrity.ts'
 import { MinInsyncUpdater, type MinInsyncUpdaterDeps } from './min-insync-updater.ts'
 import type { OpenTopicRegistry } from './open-topics.ts'
-import { RetentionPause, type RetentionPauseDeps } from './recovery/retention-pause.ts'
 import { RetentionScheduler } from './retention-scheduler.ts'
-import { lostObjects, recoverErased } from './rewriting/lost-objects.ts'
+import { lostObjects, reuploadErased } from './rewriting/lost-objects.ts'
 import { SegmentMerger } from './rewriting/merger.ts'
 import type { SegmentRewriteDeps } from './rewriting/rewrite.ts'
 import type { EngineHooks, EngineIo, EngineSettings } from './settings.ts'
@@ -262,7 +262,7 @@ function openTiering(deps: BackgroundServicesDeps): Tiering | null {
     storeUrl,
     readerUrl,
     lostObjects,
-    recoverErased,
+    reuploadErased,
     older: { isKnown: identity.isOlder, note: deps.noteOlder, isAccepted: settings.log.acceptDataLoss },
     saveMetadata,
     clock,

@@ -4,7 +4,7 @@
  */
 import type { NodeId } from '../base/ids.ts'
 import { type Clock, sleep } from '../io/clock.ts'
-import { type ClusterNote, nodesText } from './api/cluster-findings.ts'
+import { type ClusterNote, nodesText } from '../wire/internal/cluster-findings.ts'
 import type { Engine } from './engine.ts'
 import { viewCluster } from './health/cluster-view.ts'
 

@@ -2,10 +2,11 @@
  * Tracks, for the eraser, since when each partition has had trimmed records in the segment in which its log starts.
  * Such a segment may never be free of them, if a client trims all the time. So each trim keeps its own age.
  */
+
+import { canWait, isFatal } from '../base/faults.ts'
 import type { Offset, SegmentId } from '../base/ids.ts'
 import { isDiskless, type Partition, type Segment } from '../chain/segment.ts'
 import type { ServiceLifetime } from '../io/lifetime.ts'
-import { canWait, isFatal } from './api/faults.ts'
 import type { PartitionStore } from './api/storage.ts'
 import type { DueTrim } from './compaction/compactor.ts'
 import type { LedPartition } from './compaction/planner.ts'

@@ -5,10 +5,10 @@ import type { Metadata } from '../cluster/metadata.ts'
 import { decodeMetadata } from '../cluster/snapshot.ts'
 import { firstEntry, type ObjectStore } from '../io/object-store.ts'
 import type { ClusterId } from './keys.ts'
+import { isLost } from './lost.ts'
 import { listMetadata } from './metadata-folder.ts'
 import { listLogAfter, replayLog } from './metadata-log.ts'
 import { decodeClusterSnapshot } from './metadata-snapshot.ts'
-import { isLost } from './restore-io.ts'
 
 type Reader = Pick<ObjectStore, 'list' | 'get'>
 

@@ -14,7 +14,7 @@ import { decodeWhole, encodeWhole } from '../log/disk/whole-file.ts'
 import { int32, int64, message } from '../wire/messages/schema.ts'
 import { onDisk } from '../wire/on-disk.ts'
 import { type ClusterId, heartbeatKey } from './keys.ts'
-import { isLost } from './restore-io.ts'
+import { isLost } from './lost.ts'
 
 const heartbeat = message({ name: 'Heartbea', ...onDisk, versions: [0, 0], body: { nodeId: int32, atMs: int64 } })
 

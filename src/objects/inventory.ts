@@ -14,8 +14,8 @@ import {
 import type { Metadata } from '../cluster/metadata.ts'
 import { isShared } from '../cluster/uploaded-segments.ts'
 import { type ObjectEntry, type ObjectStore, pagesOf } from '../io/object-store.ts'
-import { orNull } from './coordinator-logs.ts'
 import { type ClusterId, partitionObjectKey } from './keys.ts'
+import { orNull } from './lost.ts'
 
 type Reader = Pick<ObjectStore, 'list' | 'get'>
 

@@ -13,7 +13,7 @@ import { decodeWhole, encodeWhole } from '../log/disk/whole-file.ts'
 import { array, bytes, int64, message, uuid } from '../wire/messages/schema.ts'
 import { onDisk } from '../wire/on-disk.ts'
 import { areExact, type ClusterId } from './keys.ts'
-import { isLost } from './restore-io.ts'
+import { isLost } from './lost.ts'
 
 export const commandLog = message({
   name: 'CommandLog',

@@ -1,11 +1,11 @@
 /** What a node needs to enter its cluster. */
 
 import type { NodeId } from '../base/ids.ts'
-import type { Entry } from '../engine/stateless/entry.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
 import type { Neighbors } from '../io/network.ts'
 import type { Random } from '../io/random.ts'
+import type { Entry } from '../restore/stateless/entry.ts'
 import type { Secret } from '../wire/peer-handshake.ts'
 import type { Admitted } from '../wire/peer-join.ts'
 import type { Logger } from './logging/log.ts'

@@ -5,9 +5,9 @@
 import { TidelogError } from '../base/errors.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
 import { lostStateText, rejoinAdvice } from '../cluster/refused-disk.ts'
-import { nodesText } from '../engine/api/cluster-findings.ts'
-import { afterLostState, continueAsBackup, rejoin } from '../engine/joining/rejoin.ts'
 import { sleep } from '../io/clock.ts'
+import { afterLostState, continueAsBackup, rejoin } from '../restore/rejoin/rejoin.ts'
+import { nodesText } from '../wire/internal/cluster-findings.ts'
 import type { ClusterOptions } from './cluster-options.ts'
 import type { PeerNetwork } from './peers/network.ts'
 

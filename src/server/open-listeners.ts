@@ -4,7 +4,7 @@
  */
 
 import { asError } from '../base/errors.ts'
-import { isFatal } from '../engine/api/faults.ts'
+import { isFatal } from '../base/faults.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { type Address, addressText } from '../platform/sockets/address.ts'
 import { isAddressInUse } from '../platform/sockets/bind.ts'

@@ -1,5 +1,5 @@
 /**
- * The startup steps that `--stateless` adds. It connects `engine/stateless/` to this process's settings, object store
+ * The startup steps that `--stateless` adds. It connects `restore/stateless/` to this process's settings, object store
  * and log.
  */
 import { TidelogError } from '../base/errors.ts'
@@ -7,15 +7,15 @@ import type { NodeId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import { StoredTransactionOutcomes } from '../coordinator/transactions/stored-outcomes.ts'
 import { within } from '../engine/api/deadline.ts'
-import { statelessIdentity } from '../engine/stateless/directory.ts'
-import { type Discard, type Entry, enterStateless } from '../engine/stateless/entry.ts'
-import { ObsoleteDirectoryWatch, type WatchDeps } from '../engine/stateless/watch.ts'
 import type { Disk } from '../io/disk.ts'
 import type { Neighbors } from '../io/network.ts'
 import { isStoreError, type ObjectStore } from '../io/object-store.ts'
 import { heartbeatKey } from '../objects/keys.ts'
 import { whileAlive } from '../platform/clock.ts'
 import { nodeRandom } from '../platform/random.ts'
+import { statelessIdentity } from '../restore/stateless/directory.ts'
+import { type Discard, type Entry, enterStateless } from '../restore/stateless/entry.ts'
+import { ObsoleteDirectoryWatch, type WatchDeps } from '../restore/stateless/watch.ts'
 import type { Startup } from './startup.ts'
 
 /**

@@ -6,7 +6,6 @@ import { journalDiskOf, loadIdentity } from '../../src/cluster/identity.ts'
 import type { Metadata } from '../../src/cluster/metadata.ts'
 import { loadRaft } from '../../src/cluster/raft-store.ts'
 import { decodeMetadata } from '../../src/cluster/snapshot.ts'
-import { metadataAtStart } from '../../src/engine/recovery/metadata-at-start.ts'
 import { findJournalFiles } from '../../src/log/journal/journal-replay.ts'
 import { JournalFindings } from '../../src/log/recovery/journal-findings.ts'
 import { loadCheckpointTable } from '../../src/log/segments/checkpoint.ts'
@@ -14,6 +13,7 @@ import type { ClusterId } from '../../src/objects/keys.ts'
 import { decodeCommands, parseLogKey } from '../../src/objects/metadata-log.ts'
 import { decodeClusterSnapshot } from '../../src/objects/metadata-snapshot.ts'
 import { nodeDisk } from '../../src/platform/disk/disk.ts'
+import { metadataAtStart } from '../../src/restore/metadata-at-start.ts'
 
 /** Each state by its path in `folder`: that of a directory, or of a snapshot in a store. */
 export async function replayedIn(folder: string): Promise<Map<string, Metadata>> {

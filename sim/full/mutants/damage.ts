@@ -16,7 +16,7 @@ export const damageMutants: readonly NodesMutant[] = [
     kinds: ['damaged majority'],
     edits: [
       {
-        file: 'src/engine/recovery/damaged-log.ts',
+        file: 'src/restore/damaged-log.ts',
         find: '!raftMayLack.vote) return identity',
         replace: '!raftMayLack.vote) return { ...identity, lostEntriesThrough: -1 }',
       },

@@ -49,7 +49,9 @@ const ofVolumes = [
   {
     name: 'restores a partition without its journal on a volume',
     scenario: 'stateless-volumes',
-    edits: [{ file: 'src/objects/taking-in.ts', find: 'return keptForTakeover(partition)', replace: 'void 0' }],
+    edits: [
+      { file: 'src/restore/from-store/taking-in.ts', find: 'return keptForTakeover(partition)', replace: 'void 0' },
+    ],
   },
 ].map(mutant => ({ ...mutant, seedsMax: 30 }))
 

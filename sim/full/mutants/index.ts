@@ -197,7 +197,7 @@ export const nodesMutants: readonly NodesMutant[] = [
     seedsMax: 40,
     edits: [
       {
-        file: 'src/engine/recovery/recovery.ts',
+        file: 'src/restore/recover/recovery.ts',
         find: 'newestLog(surveys).nodeId',
         replace: 'surveys.filter(isKnown).toSorted((a, b) => a.lastIndex - b.lastIndex)[0].nodeId',
       },
@@ -219,7 +219,7 @@ export const nodesMutants: readonly NodesMutant[] = [
     name: '`cluster recover` seals an open segment as empty, although a survivor has records',
     scenario: 'nodes-recover',
     seedsMax: 10,
-    edits: [{ file: 'src/engine/recovery/plan.ts', find: 'remnant.nodes.slice(0, 1)', replace: '[]' }],
+    edits: [{ file: 'src/restore/recover/plan.ts', find: 'remnant.nodes.slice(0, 1)', replace: '[]' }],
   },
   {
     name: 'a lost node counts as up under a new controller',

@@ -20,7 +20,7 @@ export const joinMutants: readonly NodesMutant[] = [
     scenario: 'nodes-joins',
     seedsMax: 40,
     kinds: ['two ids for one disk'],
-    edits: [{ file: 'src/engine/joining/join.ts', find: 'if (saved !== noDisk) return saved', replace: '' }],
+    edits: [{ file: 'src/node/joining/join.ts', find: 'if (saved !== noDisk) return saved', replace: '' }],
   },
   {
     name: 'a node that has moved does not record its new address',
@@ -29,7 +29,7 @@ export const joinMutants: readonly NodesMutant[] = [
     kinds: ['address unknown'],
     edits: [
       {
-        file: 'src/engine/joining/known-nodes.ts',
+        file: 'src/node/joining/known-nodes.ts',
         find: '(recorded?.host === host && recorded.port === port)',
         replace: "(recorded?.host ?? '') !== ''",
       },

@@ -1,7 +1,7 @@
 /** Planted bugs in the handling of disks that have lost state, that rejoin, or that hang. */
 import type { NodesMutant } from './mutant.ts'
 
-const takeBack = 'src/engine/recovery/take-back.ts'
+const takeBack = 'src/restore/rejoin/take-back.ts'
 
 export const refusedDiskMutants: readonly NodesMutant[] = [
   {
@@ -16,7 +16,7 @@ export const refusedDiskMutants: readonly NodesMutant[] = [
     seedsMax: 20,
     edits: [
       {
-        file: 'src/engine/joining/rejoin.ts',
+        file: 'src/restore/rejoin/rejoin.ts',
         find: 'randomId(random) as string as DiskId',
         replace: 'identity.diskId',
       },
@@ -41,7 +41,7 @@ export const refusedDiskMutants: readonly NodesMutant[] = [
     scenario: 'nodes-rolled-back',
     seedsMax: 30,
     kinds: ['lost'],
-    edits: [{ file: 'src/engine/recovery/plan.ts', find: '(mayHaveRejoined && !isCache(one))', replace: 'false' }],
+    edits: [{ file: 'src/restore/recover/plan.ts', find: '(mayHaveRejoined && !isCache(one))', replace: 'false' }],
   },
   {
     name: 'a node that cannot apply the metadata keeps renewing its lease',

@@ -1,12 +1,12 @@
 /** Planted bugs in the object store's metadata log, and in restarts from the object store. */
 
 const log = 'src/engine/tiering/metadata-log.ts'
-const restoring = 'src/objects/restore/restoring.ts'
+const restoring = 'src/restore/from-store/restoring.ts'
 
 const heartbeat = 'src/objects/heartbeat.ts'
-const entry = 'src/engine/stateless/entry.ts'
+const entry = 'src/restore/stateless/entry.ts'
 
-const pointInTime = 'src/objects/point-in-time.ts'
+const pointInTime = 'src/restore/backup/point-in-time.ts'
 
 export const statelessMutants = [
   {

@@ -1,8 +1,9 @@
 /** What an operator does to a queue while its workers run and nodes fail. */
+
+import { isUndecided } from '../../../src/base/faults.ts'
 import type { Offset } from '../../../src/base/ids.ts'
 import type { Prng } from '../../../src/base/prng.ts'
 import { brokerConfigs } from '../../../src/config/configs.ts'
-import { isUndecided } from '../../../src/engine/api/faults.ts'
 import { type GroupConfigValues, setGroupConfigs } from '../../../src/engine/api/group-configs.ts'
 import type { Engine } from '../../../src/engine/engine.ts'
 import { type DeadLetterRetryDeps, retryDeadLetters } from '../../../src/services/queues/retry.ts'

@@ -2,8 +2,9 @@
  * A scenario in which a metadata change is overtaken by more commands than the metadata remembers outcomes for, as in a
  * failover of thousands of partitions.
  */
+
+import { isUndecided } from '../../../src/base/faults.ts'
 import { rememberedOutcomesMax } from '../../../src/cluster/metadata.ts'
-import { isUndecided } from '../../../src/engine/api/faults.ts'
 import type { Engine } from '../../../src/engine/engine.ts'
 import { startLimitMs } from '../cluster.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'

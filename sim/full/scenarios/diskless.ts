@@ -3,6 +3,7 @@
  * whatever happens to the disks.
  */
 
+import { isUndecided } from '../../../src/base/faults.ts'
 import type { Prng } from '../../../src/base/prng.ts'
 import { loadIdentity, type NodeIdentity } from '../../../src/cluster/identity.ts'
 import type { Journal } from '../../../src/cluster/journals.ts'
@@ -10,7 +11,6 @@ import type { Metadata } from '../../../src/cluster/metadata.ts'
 import type { Topic } from '../../../src/cluster/state/topics.ts'
 import { compactionSettings } from '../../../src/config/compaction-settings.ts'
 import { tieringSettings } from '../../../src/config/tiering-settings.ts'
-import { isUndecided } from '../../../src/engine/api/faults.ts'
 import { MemoryDisk } from '../../../src/io/testing/disk.ts'
 import { FileSystem } from '../../../src/io/testing/file-system.ts'
 import { fairWeather, type SimulatedBucket, type StoreRequest } from '../../../src/io/testing/object-store.ts'
@@ -22,7 +22,7 @@ import {
   parsePartitionKey,
   parsePartitionRef,
 } from '../../../src/objects/keys.ts'
-import { restoreDisk } from '../../../src/objects/restore/restoring.ts'
+import { restoreDisk } from '../../../src/restore/from-store/restoring.ts'
 import type { NodeTuning } from '../../single/tuning.ts'
 import { inputTopic, outputTopic } from '../../transactions/workload.ts'
 import { startLimitMs } from '../cluster.ts'

@@ -6,12 +6,8 @@ import { flattenRope, ropeOf, sliceRope } from '../../../src/base/rope.ts'
 import { isReplica, type Partition } from '../../../src/chain/segment.ts'
 import { isLost } from '../../../src/cluster/chain-changes.ts'
 import { proposeAtLevel } from '../../../src/engine/api/propose-at-level.ts'
-import {
-  type RecoverRequest,
-  type RecoverResponse,
-  recoverClusterApi,
-} from '../../../src/engine/api/recovery-requests.ts'
 import type { Engine } from '../../../src/engine/engine.ts'
+import { type RecoverRequest, type RecoverResponse, recoverClusterApi } from '../../../src/restore/requests.ts'
 import { decodeResponse, encodeRequest } from '../../../src/wire/exchange.ts'
 import { frameLengthBytes } from '../../../src/wire/frame.ts'
 import { startLimitMs } from '../cluster.ts'

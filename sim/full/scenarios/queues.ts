@@ -1,9 +1,9 @@
 /** Scenarios for queues and KIP-848 consumer groups on whole nodes. They run without the main topic's clients. */
 
+import { isUndecided } from '../../../src/base/faults.ts'
 import type { NodeId } from '../../../src/base/ids.ts'
 import { compactionSettings } from '../../../src/config/compaction-settings.ts'
 import { offsetsTopicName } from '../../../src/config/topic-names.ts'
-import { isUndecided } from '../../../src/engine/api/faults.ts'
 import { resultsTopicName } from '../../../src/services/queues/handles/ends.ts'
 import { startLimitMs } from '../cluster.ts'
 import { anyFault, stop } from '../faults.ts'

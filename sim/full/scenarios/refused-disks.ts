@@ -1,10 +1,10 @@
 /** Scenarios in which a disk returns with less data than it had confirmed, returns after it was replaced, or hangs. */
 import { loadIdentity, type NodeIdentity, saveIdentity } from '../../../src/cluster/identity.ts'
-import { rejoin } from '../../../src/engine/joining/rejoin.ts'
-import { leftOverFolder } from '../../../src/engine/recovery/take-back.ts'
 import { MemoryDisk } from '../../../src/io/testing/disk.ts'
 import type { FileSystem } from '../../../src/io/testing/file-system.ts'
 import { journalFolder } from '../../../src/log/disk/paths.ts'
+import { rejoin } from '../../../src/restore/rejoin/rejoin.ts'
+import { leftOverFolder } from '../../../src/restore/rejoin/take-back.ts'
 import { startLimitMs } from '../cluster.ts'
 import { takeDown } from '../operator.ts'
 import type { NodesRun, NodesScenario } from '../run.ts'

@@ -1,5 +1,5 @@
 /** Topics with `tidelog.flush=relaxed` whose replicas crash together. No operator steps in. */
-import { isUndecided } from '../../../src/engine/api/faults.ts'
+import { isUndecided } from '../../../src/base/faults.ts'
 import { inputTopic, outputTopic } from '../../transactions/workload.ts'
 import { startLimitMs } from '../cluster.ts'
 import { Ledger } from '../ledger.ts'

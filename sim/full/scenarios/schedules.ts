@@ -1,7 +1,8 @@
 /** Scenarios for schedules on whole nodes. They run without the main topic's clients. */
+
+import { isUndecided } from '../../../src/base/faults.ts'
 import type { NodeId } from '../../../src/base/ids.ts'
 import { schedulesTopicName } from '../../../src/cluster/commands.ts'
-import { isUndecided } from '../../../src/engine/api/faults.ts'
 import { startLimitMs } from '../cluster.ts'
 import { anyFault } from '../faults.ts'
 import { restoreFromBackups } from '../restore.ts'

@@ -1,5 +1,5 @@
-import type { BackupFile, BackupSnapshot } from '../../../src/backup/backups.ts'
-import { keptFolder } from '../../../src/backup/snapshot-disk.ts'
+import type { BackupFile, BackupSnapshot } from '../../../src/restore/backup/backups.ts'
+import { keptFolder } from '../../../src/restore/backup/snapshot-disk.ts'
 import { check } from '../checker.ts'
 import type { Scenario, Simulation } from '../simulation.ts'
 import { drawGroups } from '../tuning.ts'

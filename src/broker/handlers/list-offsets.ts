@@ -8,8 +8,8 @@
  */
 
 import { forEachConcurrently, Slots } from '../../base/concurrently.ts'
+import { isWorthARetry } from '../../base/faults.ts'
 import { type LeaderEpoch, noTopicId, type Offset } from '../../base/ids.ts'
-import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { FoundRecord, PartitionStore } from '../../engine/api/storage.ts'
 import { Turns } from '../../io/turns.ts'
 import { apis } from '../../wire/api-keys.ts'

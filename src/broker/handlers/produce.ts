@@ -11,11 +11,11 @@
  * topic ids.
  */
 
+import { isFatal } from '../../base/faults.ts'
 import type { TopicId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import type { Rope } from '../../base/rope.ts'
 import { auditTopicName } from '../../cluster/commands.ts'
-import { isFatal } from '../../engine/api/faults.ts'
 import type { Acks, AppendOutcome, Batch, PartitionStore, Topic } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'

@@ -4,10 +4,10 @@
  * contains all of the node's data, so it requires CLUSTER_ACTION, the permission for requests between nodes.
  */
 
-import type { BackupService, Refusal } from '../../backup/backups.ts'
 import { ropeOf } from '../../base/rope.ts'
-import { failureOf } from '../../engine/api/peer-api.ts'
+import type { BackupService, Refusal } from '../../restore/backup/backups.ts'
 import type { Api } from '../../wire/api-keys.ts'
+import { failureOf } from '../../wire/internal/peer-api.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'

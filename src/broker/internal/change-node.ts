@@ -4,7 +4,7 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import { departureActions } from '../../engine/api/departures.ts'
-import { failureOf } from '../../engine/api/peer-api.ts'
+import { failureOf } from '../../wire/internal/peer-api.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { changeNode } from '../admin/node-departures.ts'
 import { internalHandler } from '../request/handler.ts'

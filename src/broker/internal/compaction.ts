@@ -1,9 +1,9 @@
 /** Handles the requests by which a leader sends a compacted segment to this node. */
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
-import { failureOf } from '../../engine/api/peer-api.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { pieceApi, vouchApi } from '../../engine/compaction/staging-requests.ts'
+import { failureOf } from '../../wire/internal/peer-api.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type Handler, internalHandler } from '../request/handler.ts'
 

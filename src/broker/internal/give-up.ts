@@ -5,14 +5,14 @@
  */
 
 import { TidelogError } from '../../base/errors.ts'
+import { canWait, isUndecided } from '../../base/faults.ts'
 import type { Command } from '../../cluster/commands.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { UnreadableRange } from '../../cluster/redundancy.ts'
-import { canWait, isUndecided } from '../../engine/api/faults.ts'
-import { failureOf } from '../../engine/api/peer-api.ts'
 import type { CorruptSegment, LostObjects } from '../../engine/api/services.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
 import { isLostRange } from '../../engine/health/missing-replicas.ts'
+import { failureOf } from '../../wire/internal/peer-api.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'

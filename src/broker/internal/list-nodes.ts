@@ -3,7 +3,7 @@
  * real leaders and the responding node's id.
  */
 import { clientAddressesOf, hostSeen } from '../../cluster/metadata.ts'
-import { failureOf } from '../../engine/api/peer-api.ts'
+import { failureOf } from '../../wire/internal/peer-api.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { accessRules, clusterResource, permits } from '../access/api-permissions.ts'
 import type { RequestContext } from '../request/context.ts'

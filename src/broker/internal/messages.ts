@@ -1,6 +1,6 @@
 /** The command line's requests about nodes, replicas, the object store and backups. Their handlers describe them. */
 
-import { toolApi } from '../../engine/api/peer-api.ts'
+import { toolApi } from '../../wire/internal/peer-api.ts'
 import {
   array,
   bool,

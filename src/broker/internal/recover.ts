@@ -1,8 +1,8 @@
-/** Handles the requests defined in `engine/api/recovery-requests.ts`. Recovery requires ALTER on the cluster. */
+/** Handles the requests defined in `restore/requests.ts`. Recovery requires ALTER on the cluster. */
 
 import type { RequestForwarder } from '../../engine/api/forward.ts'
-import { inventoryApi, recoverClusterApi, refusalOf, surveyApi } from '../../engine/api/recovery-requests.ts'
-import type { RecoveryService, RestoreService } from '../../engine/api/services.ts'
+import type { RecoveryService, RestoreService } from '../../restore/requests.ts'
+import { inventoryApi, recoverClusterApi, refusalOf, surveyApi } from '../../restore/requests.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'

@@ -1,9 +1,9 @@
 /** Handles the requests of a node that repairs a corrupt replica. */
 import type { SegmentId } from '../../base/ids.ts'
-import { failureOf } from '../../engine/api/peer-api.ts'
 import type { RepairService } from '../../engine/api/services.ts'
 import { readSealApi, rollSegmentApi } from '../../engine/integrity/repair-requests.ts'
 import { sealBody } from '../../log/segments/seal-file.ts'
+import { failureOf } from '../../wire/internal/peer-api.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { encodeRecord } from '../../wire/on-disk.ts'
 import { type Handler, internalHandler } from '../request/handler.ts'

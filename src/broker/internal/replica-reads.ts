@@ -1,11 +1,12 @@
 /** Handles reads and lookups in this node's replicas, for a leader that lacks the segment. */
+
+import { canWait, isWorthARetry } from '../../base/faults.ts'
 import type { Offset } from '../../base/ids.ts'
 import { emptyRope } from '../../base/rope.ts'
 import type { PartitionId } from '../../chain/segment.ts'
-import { canWait, isWorthARetry } from '../../engine/api/faults.ts'
-import { failureOf } from '../../engine/api/peer-api.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { findApi, readApi, transactionsApi } from '../../engine/partition/peer-replicas.ts'
+import { failureOf } from '../../wire/internal/peer-api.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type Handler, internalHandler } from '../request/handler.ts'
 

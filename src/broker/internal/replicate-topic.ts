@@ -4,7 +4,7 @@
  */
 
 import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
-import { failureOf } from '../../engine/api/peer-api.ts'
+import { failureOf } from '../../wire/internal/peer-api.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { clusterAdvice } from '../access/acl-authorizer.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'

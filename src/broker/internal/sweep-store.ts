@@ -3,8 +3,8 @@
  * object store, and with `goOn` resumes a sweep that has stopped. Only the controller sweeps and has these results.
  */
 
-import { failureOf } from '../../engine/api/peer-api.ts'
 import type { Sweeping } from '../../engine/api/services.ts'
+import { failureOf } from '../../wire/internal/peer-api.ts'
 import { accessRules, clusterResource } from '../access/api-permissions.ts'
 import { audit } from '../request/audit.ts'
 import { type Handler, internalHandler } from '../request/handler.ts'

@@ -1,9 +1,9 @@
 /** Handles the controller's orders to upload segments to the object store. */
 import type { SegmentId } from '../../base/ids.ts'
-import { failureOf } from '../../engine/api/peer-api.ts'
 import type { UploadService } from '../../engine/api/services.ts'
 import { orderApi } from '../../engine/tiering/upload-assigner.ts'
 import { ordersMax } from '../../engine/tiering/upload-shares.ts'
+import { failureOf } from '../../wire/internal/peer-api.ts'
 import { type Handler, internalHandler } from '../request/handler.ts'
 
 export function uploadOrderHandler(uploader: () => UploadService | undefined): Handler {

@@ -7,11 +7,12 @@
  * topic that has the required prefix and whose own config allows dead letters. That topic, the group and the job's
  * topic must have the same tenant. A queue that names no topic gets one of the broker's, which only super users can read.
  */
+
+import { canWait } from '../../base/faults.ts'
 import type { DeadLetterConfig, ShareGroupConfig } from '../../config/group-configs.ts'
 import { ownLetterTopicConfigs, queueMark } from '../../config/queue-defaults.ts'
 import type { StoredSummary } from '../../coordinator/groups/share/queue-store.ts'
 import { endOfFormerEpoch } from '../../engine/api/epoch-end.ts'
-import { canWait } from '../../engine/api/faults.ts'
 import { newFeature } from '../../engine/api/features.ts'
 import type { Done } from '../../engine/api/refusals.ts'
 import type { AppendOutcome, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'

@@ -6,11 +6,12 @@
  * A mark proves nothing. Configs are removed only if the coordinator then knows no such queue, and only at the version
  * that they had before it was asked.
  */
+
+import { canWait } from '../../base/faults.ts'
 import type { TopicId } from '../../base/ids.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { RoutedQueueStore } from '../../coordinator/groups/share/routing/routed-queue-store.ts'
-import { canWait } from '../../engine/api/faults.ts'
 import type { DeletedQueueHooks, GroupConfigStore, MarkedConfigs } from '../../engine/api/group-config-store.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { type Clock, deletionTimeMs } from '../../io/clock.ts'

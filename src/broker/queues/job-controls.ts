@@ -1,12 +1,12 @@
 /** The partition leader's operations on the jobs of a queue, other than delivering and acknowledging them. */
 
 import type { QueueId } from '../../coordinator/groups/share/queue-store.ts'
-import { failureOf } from '../../engine/api/peer-api.ts'
 import { failure, ok, type Refused } from '../../engine/api/refusals.ts'
 import type { Stop } from '../../io/calendar.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { RateLimit } from '../../queues/rate-limit.ts'
 import type { Api } from '../../wire/api-keys.ts'
+import { failureOf } from '../../wire/internal/peer-api.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { type Handler, internalHandler } from '../request/handler.ts'
 import { cancelWaiting, listJobs } from './job-lists.ts'

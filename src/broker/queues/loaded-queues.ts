@@ -5,6 +5,7 @@
  */
 
 import { bytesText } from '../../base/bytes-text.ts'
+import { canWait } from '../../base/faults.ts'
 import type { Offset } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { Prng } from '../../base/prng.ts'
@@ -14,7 +15,6 @@ import type { TopicSettings } from '../../config/topic-settings.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { FencedQueue, QueueId, QueueStore } from '../../coordinator/groups/share/queue-store.ts'
 import { within } from '../../engine/api/deadline.ts'
-import { canWait } from '../../engine/api/faults.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { groupConfigOf } from '../../engine/api/group-configs.ts'
 import { isLed, LedPartitions } from '../../engine/api/led-partitions.ts'

@@ -4,8 +4,8 @@
 
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope, ropeOf } from '../../base/rope.ts'
-import { nodeApi } from '../../engine/api/peer-api.ts'
 import { outcome } from '../../engine/api/refusals.ts'
+import { nodeApi } from '../../wire/internal/peer-api.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import {
   array,

@@ -4,8 +4,8 @@
  */
 import { bytesText } from '../../base/bytes-text.ts'
 import type { NodeId } from '../../base/ids.ts'
-import { type ClusterNote, nodesText } from '../../engine/api/cluster-findings.ts'
-import { nodeApi } from '../../engine/api/peer-api.ts'
+import { type ClusterNote, nodesText } from '../../wire/internal/cluster-findings.ts'
+import { nodeApi } from '../../wire/internal/peer-api.ts'
 import { array, type Body, bool, int16, int32, int64, string, struct, tagged } from '../../wire/messages/schema.ts'
 
 /** Maximum number of queues with unwritable dead letters that one node lists. */

@@ -4,8 +4,8 @@
  * it and for each delivery, but never while it merely waits in the queue.
  */
 
+import { isWorthARetry } from '../../base/faults.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
-import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { nextTurn } from '../../io/turns.ts'

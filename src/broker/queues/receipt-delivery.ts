@@ -4,10 +4,10 @@
  * already authorized the client.
  */
 
+import { canWait } from '../../base/faults.ts'
 import type { Offset } from '../../base/ids.ts'
 import type { QueueId } from '../../coordinator/groups/share/queue-store.ts'
 import { within } from '../../engine/api/deadline.ts'
-import { canWait } from '../../engine/api/faults.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import { coded, failure, ok } from '../../engine/api/refusals.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'

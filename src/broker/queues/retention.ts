@@ -1,8 +1,9 @@
 /** What retention means for queues (decision 81): what it must keep, which delays fit, and which jobs it has deleted. */
+
+import { canWait } from '../../base/faults.ts'
 import type { TopicId } from '../../base/ids.ts'
 import { holdsJobsOf, queueMark } from '../../config/queue-defaults.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
-import { canWait } from '../../engine/api/faults.ts'
 import type { HeldTopic } from '../../engine/api/holds.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import { listedQueuesMax, type QueueHealth } from './queue-health.ts'

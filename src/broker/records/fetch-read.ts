@@ -1,9 +1,9 @@
 /** Reads the partitions of a fetch in request order, within its byte limits. */
 import { TidelogError } from '../../base/errors.ts'
+import { isWorthARetry } from '../../base/faults.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import { emptyRope, peekRope, type Rope, RopeCursor, sliceRope } from '../../base/rope.ts'
-import { isWorthARetry } from '../../engine/api/faults.ts'
 import type { AbortedTransaction, PartitionStore, ReadOutcome } from '../../engine/api/storage.ts'
 import { FetchBudget } from '../../objects/fetch-budget.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'

@@ -1,6 +1,6 @@
 /** The messages by which one node forwards clients' requests to another (docs/formats/relay.md). */
 
-import { nodeApi } from '../../engine/api/peer-api.ts'
+import { nodeApi } from '../../wire/internal/peer-api.ts'
 import {
   array,
   type Body,

@@ -4,8 +4,9 @@
  *
  * Connections take turns, item by item. The items of one connection start in the order of its requests.
  */
+
+import { isUndecided } from '../../base/faults.ts'
 import { within } from '../../engine/api/deadline.ts'
-import { isUndecided } from '../../engine/api/faults.ts'
 import type { Clock } from '../../io/clock.ts'
 import { Turns } from '../../io/turns.ts'
 

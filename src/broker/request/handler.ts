@@ -4,9 +4,9 @@
  * closes the connection, or an unexpected fault.
  */
 
-import { failureOf } from '../../engine/api/peer-api.ts'
 import type { Service } from '../../io/lifetime.ts'
 import type { Api } from '../../wire/api-keys.ts'
+import { failureOf } from '../../wire/internal/peer-api.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
 import type { NamedTopic } from './catch-up.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
-import { storeStopped } from '../../engine/api/cluster-findings.ts'
+import { storeStopped } from '../../wire/internal/cluster-findings.ts'
 import { problemLines } from './problem-lines.ts'
 
 it('the health output prints a cause that several nodes share once, and leaves causes out of the summary', () => {

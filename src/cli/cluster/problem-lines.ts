@@ -3,7 +3,7 @@
  * line, because every node may report the same long reason.
  */
 import type { NodeId } from '../../base/ids.ts'
-import { nodesText } from '../../engine/api/cluster-findings.ts'
+import { nodesText } from '../../wire/internal/cluster-findings.ts'
 
 export interface ProblemLine {
   readonly line: string

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { refusalOf } from '../../engine/api/recovery-requests.ts'
+import { refusalOf } from '../../restore/requests.ts'
 import { planText } from './recover.ts'
 
 test('the plan of `cluster recover` has one row for similar empty internal partitions, and one for each other loss', () => {

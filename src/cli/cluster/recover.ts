@@ -4,9 +4,9 @@
  */
 import { exitCodes } from '../../base/errors.ts'
 import { isInternalTopic } from '../../config/topic-names.ts'
-import { type RecoverRequest, type RecoverResponse, recoverClusterApi } from '../../engine/api/recovery-requests.ts'
-import { nodesText } from '../../engine/recovery/quorum-loss-detector.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
+import { nodesText } from '../../restore/recover/quorum-loss-detector.ts'
+import { type RecoverRequest, type RecoverResponse, recoverClusterApi } from '../../restore/requests.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { withBroker } from '../client/broker-connection.ts'
 import { parseBrokers } from '../client/brokers.ts'

@@ -23,6 +23,7 @@
  */
 
 import { queueMicrotask } from '../../base/fake-timers.ts'
+import { canWait } from '../../base/faults.ts'
 import { advance, type Offset } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import { ownCopy } from '../../base/own-copy.ts'
@@ -30,7 +31,6 @@ import { type Rope, RopeCursor, ropeOf, sliceRope } from '../../base/rope.ts'
 import { isGivenUp } from '../../chain/segment.ts'
 import { isWithin } from '../../cluster/redundancy.ts'
 import { within } from '../../engine/api/deadline.ts'
-import { canWait } from '../../engine/api/faults.ts'
 import type {
   AbortedTransaction,
   AppendOutcome,

@@ -5,10 +5,10 @@
 import { bytesText } from '../../base/bytes-text.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import type { BrokerConfigName } from '../../config/broker-config-table.ts'
-import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
+import type { ClusterNote } from '../../wire/internal/cluster-findings.ts'
 
 /** Early enough that the two survivors of three nodes stay within their bounds. */
 const warningShare = 0.6

@@ -5,11 +5,11 @@
  * Every lookup resolves, either with a shard or, after a bounded wait, with an error that clients retry.
  */
 
+import { isUndecided } from '../../base/faults.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { stayingStorageCount } from '../../cluster/eligibility.ts'
 import { minInsyncConfig } from '../../config/min-insync.ts'
 import { within } from '../../engine/api/deadline.ts'
-import { isUndecided } from '../../engine/api/faults.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
 import type { Pending, Stop } from '../../io/calendar.ts'
 import { type Clock, mayDeleteByAge } from '../../io/clock.ts'

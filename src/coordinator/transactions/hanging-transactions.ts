@@ -9,10 +9,10 @@
  */
 import { transactionTopicName } from '../../cluster/commands.ts'
 import { isLinked } from '../../config/topic-link.ts'
-import type { NodeProblem } from '../../engine/api/cluster-findings.ts'
-import { nodeApi } from '../../engine/api/peer-api.ts'
 import type { ActiveProducer, PartitionStore } from '../../engine/api/storage.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
+import type { NodeProblem } from '../../wire/internal/cluster-findings.ts'
+import { nodeApi } from '../../wire/internal/peer-api.ts'
 import { array, bool, int16, int32, int64, string, struct } from '../../wire/messages/schema.ts'
 import type { TransactionCoordinator } from './coordinator.ts'
 import { type DanglingTransactionsDeps, ledLogs, logsByNode } from './dangling-transactions.ts'

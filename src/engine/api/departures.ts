@@ -3,8 +3,8 @@
 import { bytesText } from '../../base/bytes-text.ts'
 import { counted } from '../../base/counted.ts'
 import type { NodeId } from '../../base/ids.ts'
+import { namesText } from '../../wire/internal/cluster-findings.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import { namesText } from './cluster-findings.ts'
 
 /** Something that blocks or slows a drain. */
 export interface Obstacle {

@@ -3,7 +3,7 @@
  * which policy caused a change, and how much data it affected. What clients request is in `broker/audit/events.ts`.
  */
 import type { NodeId } from '../../base/ids.ts'
-import type { ClusterNote, ClusterProblem } from './cluster-findings.ts'
+import type { ClusterNote, ClusterProblem } from '../../wire/internal/cluster-findings.ts'
 
 export type BrokerEvent =
   | RetentionEvent

@@ -1,10 +1,11 @@
 /** Reads and changes the cluster metadata, for the features that keep their state in it. */
+
+import { isUndecided } from '../../base/faults.ts'
 import type { TopicId } from '../../base/ids.ts'
 import type { Command } from '../../cluster/commands.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { Node } from '../../node/node.ts'
-import { isUndecided } from './faults.ts'
 import { proposeAtLevel } from './propose-at-level.ts'
 
 interface Host {

@@ -1,9 +1,9 @@
 /** The outcome of a service's operation: NONE, or a Kafka error with a message. Exceptions become refusals here. */
 import { isClosed } from '../../base/errors.ts'
+import { isFatal, isUndecided, isWorthARetry } from '../../base/faults.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { int16, string } from '../../wire/messages/schema.ts'
-import { isFatal, isUndecided, isWorthARetry } from './faults.ts'
 
 export type Done<T = unknown> = ({ readonly error: 'NONE' } & T) | Refused
 

@@ -1,19 +1,10 @@
-/** What the broker's internal requests need from the engine's background services: compaction, repair, tiered storage, health and recovery. */
+/** What the broker's internal requests need from the engine's background services: compaction, repair, tiered storage and health. */
 import type { DiskId, NodeId, Offset, SegmentId } from '../../base/ids.ts'
 import type { Rope } from '../../base/rope.ts'
 import type { PartitionId, Segment } from '../../chain/segment.ts'
 import type { SealBody } from '../../log/segments/seal-file.ts'
 import type { Staged } from '../../node/staged-replicas.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { AskNode } from './peer-api.ts'
-import type {
-  InventoryRequest,
-  InventoryResponse,
-  RecoverRequest,
-  RecoverResponse,
-  Survey,
-  SurveyRequest,
-} from './recovery-requests.ts'
 
 /** What a coordinator needs to erase the outdated records of its log in time. */
 export interface Erasure {
@@ -130,26 +121,6 @@ export interface ReplicaReceiver {
    * Null if the node does not have the whole segment.
    */
   vouch(staged: Staged, said: ReplicaConfirmation): Promise<{ diskId: DiskId; incarnation: number } | null>
-}
-
-export interface RecoveryService {
-  /** `advice` tells the operator what to do if the quorum has been missing for too long. Otherwise it is null. */
-  readonly watch: { readonly advice: string | null }
-  survey(request: SurveyRequest): Survey
-  /**
-   * `isForwarded` means that another surviving node has authorized the request and found that this node has the newest
-   * metadata log.
-   */
-  recover(request: RecoverRequest, others: Survivors, isForwarded: boolean): Promise<RecoverResponse>
-}
-
-export interface RestoreService {
-  inventory(request: InventoryRequest): Promise<InventoryResponse>
-}
-
-/** How a recovery reaches the other nodes. */
-export interface Survivors {
-  readonly askNode: AskNode
 }
 
 /** The offsets of a segment whose objects are missing, and whose batches no other object or replica has. */

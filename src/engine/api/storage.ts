@@ -6,7 +6,6 @@
  * log go to its leader, or for consumers also to a read replica. Offsets reported by other nodes may be stale.
  */
 
-import type { BackupService } from '../../backup/backups.ts'
 import type { DiskId, NodeId, Offset, TopicId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import type { NodeAddress } from '../../cluster/state/nodes.ts'
@@ -16,27 +15,27 @@ import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { FailureSources } from '../../io/lifetime.ts'
 import type { SegmentTransactions } from '../../log/producers/transactions.ts'
 import type { ClusterClock } from '../../node/cluster-clock.ts'
+import type { BackupService } from '../../restore/backup/backups.ts'
+import type { RecoveryService, RestoreService } from '../../restore/requests.ts'
+import type { ClusterNote, ClusterProblem, Findings, NodeProblem } from '../../wire/internal/cluster-findings.ts'
+import type { AskNode } from '../../wire/internal/peer-api.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { BrokerConfigStore } from './broker-config-store.ts'
 import type { ChangeOutcome } from './change-outcome.ts'
-import type { ClusterNote, ClusterProblem, Findings, NodeProblem } from './cluster-findings.ts'
 import type { DepartureService, Drain } from './departures.ts'
 import type { Features } from './features.ts'
 import type { GroupConfigStore } from './group-config-store.ts'
 import type { Holds } from './holds.ts'
 import type { MetadataStore } from './metadata-store.ts'
 import type { FoundRecord, PartitionStore, ReadOutcome, ReadRequest } from './partition-store.ts'
-import type { AskNode } from './peer-api.ts'
 import type { SecurityStore } from './security-store.ts'
 import type {
   CorruptionReport,
   Erasure,
   LostObjects,
-  RecoveryService,
   RelayStore,
   RepairService,
   ReplicaReceiver,
-  RestoreService,
   Sweeping,
   UploadService,
 } from './services.ts'

@@ -9,6 +9,7 @@
  */
 
 import { isClosed, systemCode, TidelogError } from '../../base/errors.ts'
+import { canWait, isFatal, isUndecided } from '../../base/faults.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import {
   isDiskless,
@@ -29,7 +30,6 @@ import type { Plan } from '../../log/compaction/plan.ts'
 import { findHorizon, type RoundDeps, runRound, SegmentDeleted } from '../../log/compaction/round.ts'
 import { newestBatch } from '../../log/producers/producers.ts'
 import type { BrokerEvent } from '../api/events.ts'
-import { canWait, isFatal, isUndecided } from '../api/faults.ts'
 import type { HoldList } from '../api/holds.ts'
 import type { PartitionStore, Topic } from '../api/storage.ts'
 import { mergesTiered } from '../rewriting/merge-policy.ts'

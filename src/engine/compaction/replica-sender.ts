@@ -9,7 +9,7 @@ import { CompactionPace } from '../../log/compaction/pace.ts'
 import type { CompactedSegment } from '../../log/compaction/round.ts'
 import { folderOfPartition, segmentPath } from '../../log/disk/paths.ts'
 import type { LogStore } from '../../log/log-store.ts'
-import type { AskNode } from '../api/peer-api.ts'
+import type { AskNode } from '../../wire/internal/peer-api.ts'
 import { pieceApi, vouchApi } from './staging-requests.ts'
 
 export interface ReplicaSenderDeps {

@@ -7,6 +7,7 @@
  * Reads switch from the old segments to the new ones atomically, between two steps of this node.
  */
 import { isClosed, TidelogError } from '../../base/errors.ts'
+import { isUndecided } from '../../base/faults.ts'
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import {
   isReleased,
@@ -22,7 +23,6 @@ import type { CompactedSegment } from '../../log/compaction/round.ts'
 import type { LogStore } from '../../log/log-store.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
-import { isUndecided } from '../api/faults.ts'
 import type { RemoteReplicas } from '../api/storage.ts'
 import { type Rewritten, spansEpochs } from '../rewriting/rewrite.ts'
 import { CompactedReplicaSender } from './replica-sender.ts'

@@ -4,8 +4,8 @@
  * requests.
  */
 import { diskId } from '../../cluster/state/record-tables.ts'
+import { nodeApi } from '../../wire/internal/peer-api.ts'
 import { bool, bytes, int16, int32, int64, tagged, uint32, uuid } from '../../wire/messages/schema.ts'
-import { nodeApi } from '../api/peer-api.ts'
 
 const about = { topicId: uuid, index: int32, segment: int64, base: int64 }
 /** How far the sender's compaction is behind, from 0 to 100. The receiver shortens its pauses by as much. */

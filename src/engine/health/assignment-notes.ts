@@ -6,7 +6,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import { isUneven } from '../../cluster/control/balance-plan.ts'
 import { hasBrokerRole, hasStorageRole } from '../../cluster/eligibility.ts'
-import { type ClusterNote, namesText } from '../api/cluster-findings.ts'
+import { type ClusterNote, namesText } from '../../wire/internal/cluster-findings.ts'
 import type { ClusterNode, Topic } from '../api/storage.ts'
 
 /** `nodes` are the nodes that are not leaving the cluster. */

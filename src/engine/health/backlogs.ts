@@ -8,7 +8,7 @@ import { type Service, ServiceLifetime } from '../../io/lifetime.ts'
 import { Turns } from '../../io/turns.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
-import type { ClusterNote } from '../api/cluster-findings.ts'
+import type { ClusterNote } from '../../wire/internal/cluster-findings.ts'
 import type { Topic } from '../api/storage.ts'
 
 export interface BacklogMonitorDeps {

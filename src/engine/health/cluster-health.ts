@@ -20,7 +20,7 @@ import {
   type NodeProblem,
   servicesFailing,
   storeStopped,
-} from '../api/cluster-findings.ts'
+} from '../../wire/internal/cluster-findings.ts'
 import type { BrokerEvent, ClusterEvent } from '../api/events.ts'
 import type { CorruptionReport } from '../api/services.ts'
 import type { Health, RemoteReplicas, Storage, Topic } from '../api/storage.ts'

@@ -23,7 +23,7 @@ import {
   nodesText,
   statusOf,
   withPlaces,
-} from '../api/cluster-findings.ts'
+} from '../../wire/internal/cluster-findings.ts'
 import { type Drain, drainText } from '../api/departures.ts'
 import type { CorruptionReport, CorruptSegment } from '../api/services.ts'
 import type { ClusterNode, PartitionStore, Storage, Topic } from '../api/storage.ts'

@@ -5,7 +5,7 @@
 import type { NodeId, Offset } from '../../base/ids.ts'
 import { needsNoReplica } from '../../chain/segment.ts'
 import type { Node } from '../../node/node.ts'
-import { type ClusterProblem, namesText, nodesText } from '../api/cluster-findings.ts'
+import { type ClusterProblem, namesText, nodesText } from '../../wire/internal/cluster-findings.ts'
 import type { CorruptionReport, CorruptReplica, CorruptSegment } from '../api/services.ts'
 
 /** Null for a node that did not respond. */

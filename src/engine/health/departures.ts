@@ -3,6 +3,7 @@
  * (`cluster/departures.ts`), and the controller does the work of a drain. An interrupted request can be repeated.
  */
 
+import { isUndecided } from '../../base/faults.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { type CommandOf, transactionTopicName } from '../../cluster/commands.ts'
 import { hasLeft, lowerFactorAdvice, someOf, whyNotState } from '../../cluster/departures.ts'
@@ -17,7 +18,6 @@ import {
   drainText,
   type NodeRemovalResult,
 } from '../api/departures.ts'
-import { isUndecided } from '../api/faults.ts'
 import type { Topic } from '../api/storage.ts'
 import { drainOf } from './drain-progress.ts'
 

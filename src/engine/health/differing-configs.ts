@@ -4,7 +4,7 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { SharedConfig } from '../../config/shared-configs.ts'
-import type { ClusterNote } from '../api/cluster-findings.ts'
+import type { ClusterNote } from '../../wire/internal/cluster-findings.ts'
 
 const effects: Readonly<Record<string, string>> = {
   'tidelog.audit.topic.enable': 'the audit topic lacks the events of some nodes',

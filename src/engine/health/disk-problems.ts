@@ -7,7 +7,7 @@ import type { NodeId } from '../../base/ids.ts'
 import { hasBrokerRole } from '../../cluster/eligibility.ts'
 import type { LogStore } from '../../log/log-store.ts'
 import type { Node } from '../../node/node.ts'
-import type { NodeProblem } from '../api/cluster-findings.ts'
+import type { NodeProblem } from '../../wire/internal/cluster-findings.ts'
 import type { Topic } from '../api/storage.ts'
 
 export type Disks = Pick<LogStore, 'room' | 'hungDisks'>

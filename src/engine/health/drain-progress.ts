@@ -6,7 +6,7 @@ import { mayStore } from '../../cluster/eligibility.ts'
 import { type Holdings, holdingsOf, neededCount, type Pending } from '../../cluster/holdings.ts'
 import { isInternalTopic } from '../../config/topic-names.ts'
 import type { Node } from '../../node/node.ts'
-import { nodesText } from '../api/cluster-findings.ts'
+import { nodesText } from '../../wire/internal/cluster-findings.ts'
 import type { Drain, Obstacle } from '../api/departures.ts'
 
 export type Observer = Pick<Node, 'metadata' | 'raft' | 'freeSpaceOf'>

@@ -8,7 +8,7 @@ import { type Acl, deniesAlteringCluster, permissions } from '../../security/acl
 import { aclWarning, type KnownPrincipals } from '../../security/acl-warnings.ts'
 import { userOf } from '../../security/principal.ts'
 import { hasTokenPrefix } from '../../security/token-prefix.ts'
-import type { ClusterNote } from '../api/cluster-findings.ts'
+import type { ClusterNote } from '../../wire/internal/cluster-findings.ts'
 
 const counts = new WeakMap<
   SecurityState,

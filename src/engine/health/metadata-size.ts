@@ -6,7 +6,7 @@
 import type { Metadata } from '../../cluster/metadata.ts'
 import { registryLimits } from '../../cluster/schemas/types.ts'
 import type { Topic } from '../../cluster/state/topics.ts'
-import type { ClusterNote } from '../api/cluster-findings.ts'
+import type { ClusterNote } from '../../wire/internal/cluster-findings.ts'
 
 export const partitionsMax = 20_000
 export const segmentsMax = 200_000

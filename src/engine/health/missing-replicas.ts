@@ -1,7 +1,7 @@
 /** Computes and describes the replicas that one partition lacks, over its open and sealed segments. */
 import type { NodeId } from '../../base/ids.ts'
 import { lacksReplicas, type UnreadableRange } from '../../cluster/redundancy.ts'
-import { nodesText } from '../api/cluster-findings.ts'
+import { nodesText } from '../../wire/internal/cluster-findings.ts'
 import type { PartitionStore } from '../api/storage.ts'
 
 /** The replicas that a partition should have but lacks. */

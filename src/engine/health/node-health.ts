@@ -7,6 +7,8 @@ import type { NodeId } from '../../base/ids.ts'
 import { segmentId } from '../../cluster/state/record-tables.ts'
 import type { SharedConfig } from '../../config/shared-configs.ts'
 import type { Node } from '../../node/node.ts'
+import type { NodeProblem } from '../../wire/internal/cluster-findings.ts'
+import { type AskNode, nodeApi } from '../../wire/internal/peer-api.ts'
 import {
   array,
   bool,
@@ -19,8 +21,6 @@ import {
   tagged,
   uuid,
 } from '../../wire/messages/schema.ts'
-import type { NodeProblem } from '../api/cluster-findings.ts'
-import { type AskNode, nodeApi } from '../api/peer-api.ts'
 import type { CorruptReplica } from '../api/services.ts'
 
 const responseMsMax = 3000

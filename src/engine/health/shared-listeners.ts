@@ -3,7 +3,12 @@
 import type { NodeId } from '../../base/ids.ts'
 import { type SharedListener, sharedBrokerId, sharedListeners } from '../../cluster/shared-address.ts'
 import type { Node } from '../../cluster/state/nodes.ts'
-import { type ClusterNote, type ClusterProblem, type Findings, nodesText } from '../api/cluster-findings.ts'
+import {
+  type ClusterNote,
+  type ClusterProblem,
+  type Findings,
+  nodesText,
+} from '../../wire/internal/cluster-findings.ts'
 
 type Registered = Pick<Node, 'isUp' | 'state' | 'role' | 'addresses'>
 

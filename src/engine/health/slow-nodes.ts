@@ -3,7 +3,7 @@ import type { NodeId } from '../../base/ids.ts'
 import { badLinks, nodesWith, peersWith, type Symptom } from '../../cluster/control/sickness.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { ClusterConditions } from '../../node/conditions/conditions.ts'
-import { type ClusterNote, nodesText } from '../api/cluster-findings.ts'
+import { type ClusterNote, nodesText } from '../../wire/internal/cluster-findings.ts'
 
 const sorted = (nodeIds: Iterable<NodeId>) => [...nodeIds].sort((a, b) => a - b)
 

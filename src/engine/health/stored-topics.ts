@@ -8,7 +8,7 @@ import { partitionKey } from '../../chain/segment.ts'
 import { pendingSegments } from '../../cluster/holdings.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { Node } from '../../node/node.ts'
-import { type ClusterProblem, nodesText } from '../api/cluster-findings.ts'
+import { type ClusterProblem, nodesText } from '../../wire/internal/cluster-findings.ts'
 
 export function storeUnavailable(nodeId: NodeId): ClusterProblem {
   const message = `producers of diskless topics wait at node ${nodeId}: the object store does not confirm its writes`

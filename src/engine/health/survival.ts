@@ -10,7 +10,7 @@ import { groupsOf, needsReplicas } from '../../cluster/segment-groups.ts'
 import { runSteps, type Steps, WorkSliceCounter } from '../../io/steps.ts'
 import type { Node } from '../../node/node.ts'
 import { majorityOf } from '../../raft/membership.ts'
-import { type ClusterNote, nodesText } from '../api/cluster-findings.ts'
+import { type ClusterNote, nodesText } from '../../wire/internal/cluster-findings.ts'
 
 export interface Tolerance {
   readonly nodes: number

@@ -1,8 +1,9 @@
 /**
  * Requests between nodes for the repair of corrupt replicas. They are sent only to nodes that support feature level 10.
  */
+
+import { nodeApi } from '../../wire/internal/peer-api.ts'
 import { bytes, int16, int32, int64, uuid } from '../../wire/messages/schema.ts'
-import { nodeApi } from '../api/peer-api.ts'
 
 const about = { topicId: uuid, index: int32, segment: int64 }
 

@@ -2,10 +2,11 @@
  * Slowly and repeatedly reads all replicas on this node's disk, so that corruption is found while other replicas can
  * still repair it.
  */
+
+import { canWait } from '../../base/faults.ts'
 import type { SegmentId } from '../../base/ids.ts'
 import type { ScrubSettings } from '../../config/compaction-settings.ts'
 import type { ServiceLifetime } from '../../io/lifetime.ts'
-import { canWait } from '../api/faults.ts'
 import type { IntegrityDeps } from './deps.ts'
 import { ReplicaGone, type ReplicaVerifier } from './verifier.ts'
 

@@ -3,11 +3,11 @@
  * a replica turns out to be corrupt during the search, the lookup restarts.
  */
 import { TidelogError } from '../../base/errors.ts'
+import { canWait } from '../../base/faults.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { isGivenUp, type PartitionId, type Partition as PartitionRecord, uploadedEnd } from '../../chain/segment.ts'
 import { Turns } from '../../io/turns.ts'
 import type { Node } from '../../node/node.ts'
-import { canWait } from '../api/faults.ts'
 import { otherReplicas } from '../api/segment-place.ts'
 import type { FoundRecord, RemoteReplicas } from '../api/storage.ts'
 import type { TieredReads } from '../tiering/tiered-reads.ts'

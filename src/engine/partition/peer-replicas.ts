@@ -9,6 +9,7 @@ import type { PartitionId } from '../../chain/segment.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { AbortedRange, OpenRange, SegmentTransactions } from '../../log/producers/transactions.ts'
 import type { Api } from '../../wire/api-keys.ts'
+import { type AskNode, nodeApi } from '../../wire/internal/peer-api.ts'
 import { type KafkaErrorName, kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import {
   array,
@@ -25,7 +26,6 @@ import {
   uuid,
 } from '../../wire/messages/schema.ts'
 import type { RequestForwarder } from '../api/forward.ts'
-import { type AskNode, nodeApi } from '../api/peer-api.ts'
 import type { FoundRecord, ReadRequest, RemoteReplicas, ReplicaRead, Storage } from '../api/storage.ts'
 
 const partition = { topicId: uuid, index: int32 }

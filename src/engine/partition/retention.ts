@@ -3,6 +3,7 @@
  * it. The policy itself is in `log/retention.ts`.
  */
 
+import { canWait } from '../../base/faults.ts'
 import type { Offset } from '../../base/ids.ts'
 import { hasChecksum, keptForProducers } from '../../chain/segment.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
@@ -10,7 +11,6 @@ import { deletionTimeMs } from '../../io/clock.ts'
 import { type RetainedSegment, type RetentionRules, retainedFrom } from '../../log/retention.ts'
 import type { SegmentReplica } from '../../log/segments/segment-replica.ts'
 import type { RetentionEvent } from '../api/events.ts'
-import { canWait } from '../api/faults.ts'
 import { type DueSegment, mayBeHeld } from '../api/holds.ts'
 import type { PartitionStore } from '../api/storage.ts'
 import type { LegacySegmentTimestamps } from './legacy-timestamps.ts'

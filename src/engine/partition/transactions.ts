@@ -4,6 +4,7 @@
  * transactions whose abort marker it contains.
  */
 import { TidelogError } from '../../base/errors.ts'
+import { isWorthARetry } from '../../base/faults.ts'
 import type { Offset } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { asksForProducers, producerOf } from '../../chain/queries.ts'
@@ -13,7 +14,6 @@ import type { SegmentTransactions } from '../../log/producers/transactions.ts'
 import type { SegmentReplica } from '../../log/segments/segment-replica.ts'
 import { buildMarker } from '../../wire/control-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import { isWorthARetry } from '../api/faults.ts'
 import type { AbortedTransaction, Batch, OpenTransaction, TransactionMarker } from '../api/storage.ts'
 import { isInGap } from './gaps.ts'
 import type { PartitionState } from './state.ts'

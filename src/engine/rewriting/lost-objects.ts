@@ -1,5 +1,5 @@
 /**
- * The part of `tidelog cluster give-up` for missing objects that cannot be recovered, because compaction, erasure or
+ * The part of `tidelog cluster give-up` for missing objects that cannot be uploaded again, as compaction, erasure or
  * retention removed records after the backup:
  *
  *     the store has a compacted version of the segment ──► its records replace the segment (rewriteSealed)
@@ -20,20 +20,20 @@ import { SegmentDeleted } from '../../log/compaction/round.ts'
 import { lacksOnlyTrimmed, mayLackMarkers } from '../../log/compaction/trimmed-batches.ts'
 import { openAmong } from '../../log/producers/transactions.ts'
 import { ByteRateLimiter } from '../../objects/byte-rate-limiter.ts'
-import { orNull } from '../../objects/coordinator-logs.ts'
 import { byPartition, isNeeded, missingRanges, type ReferencedRange, segmentToRead } from '../../objects/inventory.ts'
+import { orNull } from '../../objects/lost.ts'
 import type { LostObjects } from '../api/services.ts'
-import { type RecoveryDeps, recoverObjects, replacementsIn } from '../tiering/object-recovery.ts'
+import { type ReuploadDeps, replacementsIn, reuploadObjects } from '../tiering/reupload.ts'
 import { rewriteStore } from '../tiering/rewrite-store.ts'
 import { beginMerge } from './rewrite.ts'
 import { UploadedSegmentReader } from './store-reads.ts'
 
-/** Recovers what it can first, so that no record counts as lost that the store still has. */
-export async function lostObjects(deps: RecoveryDeps, partitions: readonly PartitionId[]): Promise<LostObjects[]> {
+/** Uploads what it can first, so that no record counts as lost that the store still has. */
+export async function lostObjects(deps: ReuploadDeps, partitions: readonly PartitionId[]): Promise<LostObjects[]> {
   const { node, clusterId } = deps
   const isUnreadable = (one: ReferencedRange) => isNeeded(node().metadata, one)
   const missing = await missingRanges(rewriteStore(deps), clusterId, node().metadata, partitions)
-  const ranges = await recoverErased(deps, await recoverObjects(deps, missing.filter(isUnreadable)))
+  const ranges = await reuploadErased(deps, await reuploadObjects(deps, missing.filter(isUnreadable)))
   if (missing.filter(isUnreadable).length > ranges.length) throw changing()
   const lost: LostObjects[] = []
   for (const some of byPartition(ranges)) for await (const one of lostIn(deps, some)) lost.push(one)
@@ -44,8 +44,8 @@ export async function lostObjects(deps: RecoveryDeps, partitions: readonly Parti
  * Replaces each segment that erasure rewrote after the backup, if the backup already knew the trim. No record is lost
  * then, so no operator is needed. Returns the ranges that are still missing.
  */
-export async function recoverErased(
-  deps: RecoveryDeps,
+export async function reuploadErased(
+  deps: ReuploadDeps,
   missing: readonly ReferencedRange[],
 ): Promise<ReferencedRange[]> {
   for (const ranges of byPartition(missing)) {
@@ -70,7 +70,7 @@ export async function recoverErased(
 
 const changing = () => new TidelogError('OVERLOADED', 'a segment with missing objects is changing')
 
-async function* lostIn(deps: RecoveryDeps, ranges: readonly ReferencedRange[]): AsyncGenerator<LostObjects> {
+async function* lostIn(deps: ReuploadDeps, ranges: readonly ReferencedRange[]): AsyncGenerator<LostObjects> {
   const { topic, partition } = ranges[0] as ReferencedRange
   const replacements = replacementsIn(deps, partition)
   let lostTo = -1
@@ -98,7 +98,7 @@ async function* lostIn(deps: RecoveryDeps, ranges: readonly ReferencedRange[]): 
  * Whether uncompacted records before the segment may have their transaction's marker in it. Compaction may have removed
  * that marker, and aborted records would then count as committed. Before a gap they count as aborted.
  */
-async function mayHoldMarkers(deps: RecoveryDeps, partition: PartitionId, { id }: Segment): Promise<boolean> {
+async function mayHoldMarkers(deps: ReuploadDeps, partition: PartitionId, { id }: Segment): Promise<boolean> {
   const record = deps.node().metadata.partition(partition)
   const before = record && predecessor(record, id)
   if (record === null || before?.state !== 'sealed' || isSurelyCompacted(record, before) || isGivenUp(before))
@@ -115,7 +115,7 @@ async function hasAllMarkers(survivors: AsyncIterable<{ readonly batches: Buffer
 }
 
 async function keepCompacted(
-  deps: RecoveryDeps,
+  deps: ReuploadDeps,
   missing: ReferencedRange,
   segment: Segment,
   survivors: AsyncIterable<{ readonly batches: Buffer }>,
@@ -137,7 +137,7 @@ async function keepCompacted(
   }
 }
 
-async function leaveGap({ propose, lifetime }: RecoveryDeps, { partition, range }: ReferencedRange): Promise<void> {
+async function leaveGap({ propose, lifetime }: ReuploadDeps, { partition, range }: ReferencedRange): Promise<void> {
   const about = { topicId: partition.topicId, partition: partition.index, base: range.base, object: range.object }
   const outcome = await lifetime.within(() => propose({ do: 'giveUpObjects', ...about }))
   if (!outcome.ok) throw new TidelogError('REFUSED', outcome.message)

@@ -1,5 +1,6 @@
 /** The dependencies that the components of tiered storage share: the object store, the node and its local logs. */
 
+import { isUndecided } from '../../base/faults.ts'
 import type { NodeId, SegmentId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import type { Command } from '../../cluster/commands.ts'
@@ -14,7 +15,6 @@ import type { LogStore } from '../../log/log-store.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
 import type { ClusterId, ObjectName } from '../../objects/keys.ts'
-import { isUndecided } from '../api/faults.ts'
 import type { RemoteReplicas, Topic } from '../api/storage.ts'
 import type { StoreUse } from './request-limiter.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { recoverErased } from '../rewriting/lost-objects.ts'
+import { reuploadErased } from '../rewriting/lost-objects.ts'
 import { type DetectorDeps, MissingObjectDetector } from './missing-objects.ts'
 import { MemoryStore } from './testing/tiering.ts'
 
@@ -39,7 +39,7 @@ test('an object counts as missing only if a quorum confirms the metadata that re
       lifetime: { sleep: () => new Promise(() => resolve()), within: (task: () => unknown) => task() },
       nextRepairName: () => ({ nodeId: 1, incarnation: 1, number: 2 }),
       storeFor: () => new MemoryStore(),
-      recoverErased,
+      reuploadErased,
       report: () => (isReported = true),
       isOpen: () => true,
     } as unknown as DetectorDeps)

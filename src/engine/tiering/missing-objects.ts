@@ -1,9 +1,11 @@
 /**
  * A cluster that continues from an older state may reference objects that the store lacks: they were replaced or deleted
  * after its backup, or it was restored from a copy of a bucket that was in use. Each controller of such a cluster checks
- * once that all objects exist, and recovers those that it can (`object-recovery.ts`). Health reports the missing ones
+ * once that all objects exist, and uploads again those that it can (`reupload.ts`). Health reports the missing ones
  * until they are back or no longer referenced.
  */
+
+import { isUndecided } from '../../base/faults.ts'
 import { partitionKey } from '../../chain/segment.ts'
 import { hasBegunSince } from '../../cluster/generations.ts'
 import { isStoreError } from '../../io/object-store.ts'
@@ -16,14 +18,13 @@ import {
   rangeText,
   segmentToRead,
 } from '../../objects/inventory.ts'
-import type { NodeProblem } from '../api/cluster-findings.ts'
-import { isUndecided } from '../api/faults.ts'
+import type { NodeProblem } from '../../wire/internal/cluster-findings.ts'
 import { confirmMetadata, type TieringTask } from './deps.ts'
-import { type RecoveryDeps, recoverObjects } from './object-recovery.ts'
+import { type ReuploadDeps, reuploadObjects } from './reupload.ts'
 
-export interface DetectorDeps extends RecoveryDeps {
+export interface DetectorDeps extends ReuploadDeps {
   /** From `rewriting/lost-objects.ts`. */
-  readonly recoverErased: typeof recoverObjects
+  readonly reuploadErased: typeof reuploadObjects
 }
 
 const idleMs = 250
@@ -69,7 +70,7 @@ export class MissingObjectDetector implements TieringTask {
       let pauseMs = idleMs
       try {
         if (node().isLeader && this.#missing?.length !== 0) await this.#check()
-        if (wasOpen) await this.#recover()
+        if (wasOpen) await this.#reupload()
         if (this.#referenced.length > 0) pauseMs = againMs
       } catch (error) {
         if (!isStoreError(error) && !isUndecided(error)) throw error
@@ -133,12 +134,12 @@ export class MissingObjectDetector implements TieringTask {
     this.#missing = found.filter(one => segmentToRead(node().metadata, one) !== undefined)
   }
 
-  async #recover(): Promise<void> {
+  async #reupload(): Promise<void> {
     const { node, isOpen, report } = this.#deps
     const due = this.#referenced.filter(one => !this.#lost.has(nameOf(one)))
     if (due.length === 0) return
     const deps = { ...this.#deps, isOpen: () => isOpen() && node().isLeader }
-    const lost = await deps.recoverErased(deps, await recoverObjects(deps, due))
+    const lost = await deps.reuploadErased(deps, await reuploadObjects(deps, due))
     for (const one of lost) this.#lost.add(nameOf(one))
     for (const what of missingLines(lost)) report({ event: 'archive problem', what })
   }

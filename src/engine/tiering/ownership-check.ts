@@ -16,7 +16,6 @@ import type { ObjectStore } from '../../io/object-store.ts'
 import type { Node } from '../../node/node.ts'
 import { listMetadata } from '../../objects/metadata-folder.ts'
 import { type ClusterSnapshot, decodeClusterSnapshot, type ScrubPosition } from '../../objects/metadata-snapshot.ts'
-import { claimEra } from '../../objects/restore/restoring.ts'
 import {
   type MetadataListing,
   newestEra,
@@ -26,6 +25,7 @@ import {
   type StoreOwnership,
   storeOwnershipOf,
 } from '../../objects/store-ownership.ts'
+import { claimEra } from '../../restore/from-store/restoring.ts'
 import type { TieringDeps } from './deps.ts'
 import type { MetadataLogUploader } from './metadata-log.ts'
 
@@ -125,7 +125,7 @@ export class OwnershipCheck {
 
   /**
    * Whether a node with a stale data directory may take over the store now. If the operator has accepted a stale
-   * directory, the takeover normally happens early in the start (`objects/restore/restoring.ts`). But a backup of a
+   * directory, the takeover normally happens early in the start (`restore/from-store/restoring.ts`). But a backup of a
    * node that kept running is recognized as stale only here. No snapshot in the store may be named with this
    * incarnation or a later one; otherwise the next start takes over.
    */

@@ -6,6 +6,7 @@
  * Objects that other code has marked as suspect are checked first.
  */
 
+import { canWait } from '../../base/faults.ts'
 import type { Offset } from '../../base/ids.ts'
 import { flattenRope } from '../../base/rope.ts'
 import type { UploadedRange } from '../../chain/segment.ts'
@@ -13,7 +14,6 @@ import { isStoreError } from '../../io/object-store.ts'
 import { isOfObject } from '../../objects/directory.ts'
 import type { ObjectPart } from '../../objects/object-format.ts'
 import { isValidBlock, type PlacedBlock, type TieredPart, tieredPart } from '../../objects/object-part.ts'
-import { canWait } from '../api/faults.ts'
 import { confirmMetadata, type TieringDeps, type TieringTask } from './deps.ts'
 import type { MetadataSnapshots } from './metadata-snapshots.ts'
 import { ObjectUploader } from './object-uploader.ts'

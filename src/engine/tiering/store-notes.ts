@@ -5,7 +5,7 @@
 import type { Clock } from '../../io/clock.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import { topicOfKey } from '../../objects/keys.ts'
-import type { ClusterNote } from '../api/cluster-findings.ts'
+import type { ClusterNote } from '../../wire/internal/cluster-findings.ts'
 import type { TieringDeps } from './deps.ts'
 
 const logAgainMs = { STORE_CREDENTIALS_EXPIRING: 3_600_000, OBJECT_UNREADABLE: 60_000 }

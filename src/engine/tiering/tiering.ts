@@ -20,9 +20,9 @@ import { firstRepairNumber, type ObjectName, partitionObjectKey } from '../../ob
 import { type ObjectCorruption, ObjectReader } from '../../objects/object-reader.ts'
 import { completePart, endTimesOf } from '../../objects/part-scans.ts'
 import { producersAtEnd } from '../../objects/producers-at-end.ts'
-import { Replacements } from '../../objects/replacements.ts'
 import { retryingStore } from '../../objects/retry.ts'
-import type { NodeProblem } from '../api/cluster-findings.ts'
+import { Replacements } from '../../restore/replacements.ts'
+import type { NodeProblem } from '../../wire/internal/cluster-findings.ts'
 import { within } from '../api/deadline.ts'
 import type { LostObjects, Sweeping } from '../api/services.ts'
 import type { TableStore } from '../api/table-store.ts'
@@ -33,8 +33,8 @@ import { draftRemoval } from './drafts.ts'
 import { LocalRetention } from './local-retention.ts'
 import { MetadataSnapshots, type MetadataSnapshotsDeps } from './metadata-snapshots.ts'
 import { type DetectorDeps, MissingObjectDetector } from './missing-objects.ts'
-import type { RecoveryDeps } from './object-recovery.ts'
 import { RelayObjects } from './relay-objects.ts'
+import type { ReuploadDeps } from './reupload.ts'
 import { ObjectScrubber } from './scrub.ts'
 import { ObjectStoreRequestMeter, type StoreStats } from './store-meter.ts'
 import { StoreNotes } from './store-notes.ts'
@@ -52,8 +52,8 @@ export interface TieringOptions
   /** The prefix of object keys in the URLs that readers of tables use. */
   readonly readerUrl: string
   readonly older: MetadataSnapshotsDeps['older']
-  readonly lostObjects: (deps: RecoveryDeps, partitions: readonly PartitionId[]) => Promise<readonly LostObjects[]>
-  readonly recoverErased: DetectorDeps['recoverErased']
+  readonly lostObjects: (deps: ReuploadDeps, partitions: readonly PartitionId[]) => Promise<readonly LostObjects[]>
+  readonly reuploadErased: DetectorDeps['reuploadErased']
   readonly saveMetadata: () => Promise<void>
   /** Stops the process: the disk can no longer be trusted, or an invariant is broken. */
   readonly fail: (error: unknown) => void
@@ -134,8 +134,8 @@ export class Tiering {
       isOpen: () => this.snapshots.isOpen,
       onStored: (key, part) => this.reader.noteObject(key, [part]),
     })
-    const { recoverErased } = options
-    this.#missing = new MissingObjectDetector({ ...this.deps, recoverErased, isOpen: () => this.snapshots.isOpen })
+    const { reuploadErased } = options
+    this.#missing = new MissingObjectDetector({ ...this.deps, reuploadErased, isOpen: () => this.snapshots.isOpen })
     this.#tasks = [
       this.#missing,
       new UploadAssigner(this.deps, this.uploader),

@@ -7,8 +7,8 @@
  * sweep deletes the other.
  */
 import type { NodeId, SegmentId } from '../../base/ids.ts'
+import { nodeApi } from '../../wire/internal/peer-api.ts'
 import { array, bool, int16, int64 } from '../../wire/messages/schema.ts'
-import { nodeApi } from '../api/peer-api.ts'
 import type { UploadReport, UploadService } from '../api/services.ts'
 import type { TieringDeps, TieringTask } from './deps.ts'
 import { dueSegments } from './upload-queue.ts'

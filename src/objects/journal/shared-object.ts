@@ -13,9 +13,9 @@ import type { ObjectStore } from '../../io/object-store.ts'
 import { decodeOrThrowCorrupt } from '../../log/disk/whole-file.ts'
 import { array, type Body, int64, message, struct, uint32 } from '../../wire/messages/schema.ts'
 import { encodeRecord, onDisk } from '../../wire/on-disk.ts'
-import { orNull } from '../coordinator-logs.ts'
 import { encodeSharedPart, loadEnd, sharedPartBytes } from '../directory.ts'
 import { type ClusterId, type ObjectName, type ObjectRef, sharedObjectKey, sharedRef } from '../keys.ts'
+import { orNull } from '../lost.ts'
 import {
   encodeFooter,
   encodeHeader,

@@ -1,7 +1,7 @@
 /**
  * Handles `--restore` and `--take-over` at startup, before anything is opened. `--restore` fills an empty data
  * directory from the object store. `--take-over` continues from an existing directory although the cluster was restored
- * on other nodes. The steps are in `objects/restore/restoring.ts`. This file has the safety checks against data loss.
+ * on other nodes. The steps are in `restore/from-store/restoring.ts`. This file has the safety checks against data loss.
  */
 import { resolve } from 'node:path'
 import { TidelogError } from '../../base/errors.ts'
@@ -16,17 +16,17 @@ import { kindOf, nameOf, severalClusters } from '../../objects/cluster-kinds.ts'
 import { heartbeatKey } from '../../objects/keys.ts'
 import { clustersIn, listMetadata } from '../../objects/metadata-folder.ts'
 import { listLogAfter } from '../../objects/metadata-log.ts'
+import { firstWaitMs, needsOperator, retryingStore } from '../../objects/retry.ts'
+import { newestEra } from '../../objects/store-ownership.ts'
+import { whileAlive } from '../../platform/clock.ts'
+import { volumeOf } from '../../platform/store/open.ts'
 import {
   type OwnDirectory,
   ownDirectory,
   type Restored,
   restoreDisk,
   takeOver,
-} from '../../objects/restore/restoring.ts'
-import { firstWaitMs, needsOperator, retryingStore } from '../../objects/retry.ts'
-import { newestEra } from '../../objects/store-ownership.ts'
-import { whileAlive } from '../../platform/clock.ts'
-import { volumeOf } from '../../platform/store/open.ts'
+} from '../../restore/from-store/restoring.ts'
 import type { Logger } from '../logging/log.ts'
 import { PeerNetwork } from '../peers/network.ts'
 import { secretOf } from '../peers/secret.ts'

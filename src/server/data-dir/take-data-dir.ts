@@ -3,12 +3,12 @@
  * unchanged.
  */
 import { join, resolve } from 'node:path'
-import { keptFolder } from '../../backup/snapshot-disk.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { discardedEra, goesOn, loadIdentity, notStateless, saveIdentity } from '../../cluster/identity.ts'
-import { statelessIdentity } from '../../engine/stateless/directory.ts'
 import { nodeDisk } from '../../platform/disk/disk.ts'
 import { rm } from '../../platform/disk/held-files.ts'
+import { keptFolder } from '../../restore/backup/snapshot-disk.ts'
+import { statelessIdentity } from '../../restore/stateless/directory.ts'
 import { checkDataDirComplete, checkOwner, checkShards } from './content.ts'
 import { makeDataDir } from './data-dir.ts'
 import { checkDisk, type DiskLabel } from './disks.ts'

@@ -3,12 +3,12 @@
  * partitions.
  */
 
-import { servicesFailing } from '../../engine/api/cluster-findings.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { type ClusterView, viewCluster, whyNotCaughtUp } from '../../engine/health/cluster-view.ts'
 import { corruptionProblems } from '../../engine/health/corruption-report.ts'
 import { doOthersServe, hungText } from '../../engine/health/disk-problems.ts'
 import type { Clock } from '../../io/clock.ts'
+import { servicesFailing } from '../../wire/internal/cluster-findings.ts'
 import type { NodeReadiness } from './health.ts'
 
 /**

@@ -1,5 +1,5 @@
 /** The node's liveness and readiness, as `/livez`, `/readyz` and `/readyz/replicas` report them. */
-import type { ClusterProblem } from '../../engine/api/cluster-findings.ts'
+import type { ClusterProblem } from '../../wire/internal/cluster-findings.ts'
 
 /** A reason why the node is not ready, or a warning about a node that is ready. */
 export interface Reason {

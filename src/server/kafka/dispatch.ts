@@ -4,7 +4,7 @@
  */
 import type { Rope } from '../../base/rope.ts'
 import type { Broker } from '../../broker/broker.ts'
-import { recoverClusterApi } from '../../engine/api/recovery-requests.ts'
+import { recoverClusterApi } from '../../restore/requests.ts'
 import { apis, servesVersion } from '../../wire/api-keys.ts'
 import { decodeRequest } from '../../wire/exchange.ts'
 import { peekRequest } from '../../wire/headers.ts'

@@ -4,8 +4,8 @@
  */
 
 import type { BrokerEvent, ClusterEvent, MemberRemovalReason, TransactionNews } from '../../engine/api/events.ts'
-import { listOf } from '../../engine/recovery/missing-records.ts'
 import type { Clock } from '../../io/clock.ts'
+import { listOf } from '../../restore/missing-records.ts'
 import type { Logger } from './log.ts'
 
 const windowMs = 1_000

@@ -1,12 +1,12 @@
 /**
  * The network side of adding a node with `--join`, for both the joining node and the node that admits it. The decisions
- * are in `engine/joining/`.
+ * are in `node/joining/`.
  */
 import { TidelogError } from '../../base/errors.ts'
 import type { DiskId } from '../../base/ids.ts'
-import { type Admitter, admit, runningNode } from '../../engine/joining/admission.ts'
-import type { ContactResponse } from '../../engine/joining/join.ts'
 import type { Clock } from '../../io/clock.ts'
+import { type Admitter, admit, runningNode } from '../../node/joining/admission.ts'
+import type { ContactResponse } from '../../node/joining/join.ts'
 import { type Address, addressText, isLoopback } from '../../platform/sockets/address.ts'
 import { anyNode, type JoinResponse, readJoinResponse, writeJoinResponse } from '../../wire/peer-join.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'

@@ -1,7 +1,7 @@
 /** Logs each reason for refusing a peer only once, because a refused peer retries every second. */
 import { type NodeId, topicIdText } from '../../base/ids.ts'
-import type { ClusterNote, NodeProblem } from '../../engine/api/cluster-findings.ts'
 import type { Clock } from '../../io/clock.ts'
+import type { ClusterNote, NodeProblem } from '../../wire/internal/cluster-findings.ts'
 import type { NodeFacts } from '../../wire/peer-handshake.ts'
 import { type Logger, RateLimitedLog } from '../logging/log.ts'
 import type { HandshakeResult } from './handshake.ts'

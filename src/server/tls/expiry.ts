@@ -1,6 +1,6 @@
 /** When the certificates that a node serves or trusts expire, for its metrics, its health and its reloads. */
 import { X509Certificate } from 'node:crypto'
-import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
+import type { ClusterNote } from '../../wire/internal/cluster-findings.ts'
 
 export const dayMs = 24 * 60 * 60 * 1000
 /** From this many days before expiry, the node warns. */

@@ -1,6 +1,6 @@
 /** The internal requests by which a node collects the other nodes' traffic rates, lag history and node events. */
 
-import { nodeApi } from '../../engine/api/peer-api.ts'
+import { nodeApi } from '../../wire/internal/peer-api.ts'
 import {
   array,
   bool,

@@ -8,8 +8,8 @@ import { changeNodeApi, replicateTopicApi, sweepStoreApi } from '../../broker/in
 import { EngineCluster } from '../../broker/testing/engine-cluster.ts'
 import { batchOf, errorIn } from '../../broker/testing/test-broker.ts'
 import { auditTopicName } from '../../cluster/commands.ts'
-import { recoverClusterApi } from '../../engine/api/recovery-requests.ts'
 import { MemoryStore } from '../../engine/tiering/testing/tiering.ts'
+import { recoverClusterApi } from '../../restore/requests.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { spyOnTrail } from './testing/coverage.ts'
 

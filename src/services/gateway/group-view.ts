@@ -8,7 +8,7 @@ import type { RequestContext } from '../../broker/request/context.ts'
 import type { DescribedGroup, GroupState, GroupType } from '../../coordinator/groups/model/requests.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { hasErrorAmong } from '../../engine/api/forward.ts'
-import { nodeApi } from '../../engine/api/peer-api.ts'
+import { nodeApi } from '../../wire/internal/peer-api.ts'
 import { coordinatorMoved, type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import {
   array,

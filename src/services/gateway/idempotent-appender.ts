@@ -7,12 +7,13 @@
  * meanwhile are combined into the next batch. After an unknown outcome the queue switches to a new producer id, and
  * resends nothing under the old one.
  */
+
+import { isUndecided } from '../../base/faults.ts'
 import type { Offset, TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { ropeOf } from '../../base/rope.ts'
 import { exemptMark, timedOutAppend } from '../../broker/records/append.ts'
 import { within } from '../../engine/api/deadline.ts'
-import { isUndecided } from '../../engine/api/faults.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { AppendOutcome, Storage, Topic } from '../../engine/api/storage.ts'
 import type { ProducerIdAllocator } from '../../engine/producer-ids.ts'

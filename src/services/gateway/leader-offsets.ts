@@ -6,9 +6,9 @@ import type { NodeId, Offset } from '../../base/ids.ts'
 import type { RecordTimestampCache } from '../../broker/records/record-timestamp-cache.ts'
 import { type Handler, internalHandler } from '../../broker/request/handler.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
-import { nodeApi } from '../../engine/api/peer-api.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
+import { nodeApi } from '../../wire/internal/peer-api.ts'
 import { array, int16, int32, int64, struct, uuid } from '../../wire/messages/schema.ts'
 
 /** The displayed state of a partition, whichever node leads it. */

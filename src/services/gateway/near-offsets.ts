@@ -4,8 +4,8 @@
  */
 
 import { type Handler, internalHandler } from '../../broker/request/handler.ts'
-import { nodeApi } from '../../engine/api/peer-api.ts'
 import type { Storage } from '../../engine/api/storage.ts'
+import { nodeApi } from '../../wire/internal/peer-api.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { int16, int32, int64, uuid } from '../../wire/messages/schema.ts'
 

@@ -3,8 +3,8 @@
  * text listeners of all nodes.
  */
 
-import { nodeApi } from '../../engine/api/peer-api.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
+import { nodeApi } from '../../wire/internal/peer-api.ts'
 import {
   array,
   bool,

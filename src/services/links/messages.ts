@@ -1,6 +1,6 @@
 /** The requests of `tidelog link`, which nodes also pass on to leaders and coordinators (docs/formats/links.md). */
 import { noTopicId } from '../../base/ids.ts'
-import { nodeApi, toolApi } from '../../engine/api/peer-api.ts'
+import { nodeApi, toolApi } from '../../wire/internal/peer-api.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import {
   array,

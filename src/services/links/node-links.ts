@@ -8,16 +8,16 @@
  */
 
 import { isClosed } from '../../base/errors.ts'
+import { canWait } from '../../base/faults.ts'
 import type { LeaderEpoch, NodeId, Offset, TopicId } from '../../base/ids.ts'
 import { asPromoted, asPromoting, isLinked } from '../../config/topic-link.ts'
 import { atNodes } from '../../engine/api/at-nodes.ts'
-import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
-import { canWait } from '../../engine/api/faults.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { LedPartitions, type PartitionWork } from '../../engine/api/led-partitions.ts'
 import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
+import type { ClusterNote } from '../../wire/internal/cluster-findings.ts'
 import { LinkedPartition } from './linked-partition.ts'
 import {
   describeLinksApi,

@@ -1,7 +1,7 @@
 /** The requests of `tidelog acl` and `tidelog user` for what Kafka's protocol has no field for. */
 
-import { toolApi } from '../../engine/api/peer-api.ts'
 import { type Acl, textOfAcl } from '../../security/acl.ts'
+import { toolApi } from '../../wire/internal/peer-api.ts'
 import {
   array,
   bool,

@@ -3,8 +3,8 @@
 import type { Offset } from '../../base/ids.ts'
 import type { QueueDescription } from '../../broker/queues/api.ts'
 import { countFields, excerpt } from '../../broker/queues/messages.ts'
-import { toolApi } from '../../engine/api/peer-api.ts'
 import { outcome } from '../../engine/api/refusals.ts'
+import { toolApi } from '../../wire/internal/peer-api.ts'
 import {
   array,
   type Body,

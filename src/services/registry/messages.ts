@@ -3,7 +3,7 @@
  * travels over the Kafka port, so the commands need no HTTP port and log in like all others.
  */
 
-import { toolApi } from '../../engine/api/peer-api.ts'
+import { toolApi } from '../../wire/internal/peer-api.ts'
 import { bytes, int16, string } from '../../wire/messages/schema.ts'
 
 export const registryApi = toolApi(

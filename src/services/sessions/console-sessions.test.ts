@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
-import type { AskNode } from '../../engine/api/peer-api.ts'
 import { sleep } from '../../io/clock.ts'
 import { ManualClock } from '../../io/testing/clock.ts'
 import { type Session, SessionTable, sessionBounds, sessionIdOf } from '../../security/sessions.ts'
+import type { AskNode } from '../../wire/internal/peer-api.ts'
 import { ConsoleSessions } from './console-sessions.ts'
 
 const { lifetimeMsMax, unusedMsMax, usePrecisionMs, perUserMax, sessionsMax, endedMax } = sessionBounds

@@ -5,7 +5,6 @@
 
 import type { NodeId } from '../../base/ids.ts'
 import { internalHandler } from '../../broker/request/handler.ts'
-import type { AskNode } from '../../engine/api/peer-api.ts'
 import type { ClusterNode, Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { type FailureSources, ServiceLifetime } from '../../io/lifetime.ts'
@@ -18,6 +17,7 @@ import {
   sessionBounds,
   sessionIdOf,
 } from '../../security/sessions.ts'
+import type { AskNode } from '../../wire/internal/peer-api.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { exchangeSessionsApi, packed } from './messages.ts'
 

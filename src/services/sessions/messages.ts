@@ -1,7 +1,7 @@
 /** The internal request by which two nodes exchange the changes of their tables of console sessions. */
 
-import { nodeApi } from '../../engine/api/peer-api.ts'
 import type { SessionEntry } from '../../security/sessions.ts'
+import { nodeApi } from '../../wire/internal/peer-api.ts'
 import {
   array,
   bool,

@@ -1,12 +1,12 @@
 /** Serves `tidelog table`, on any node. A table has the ACLs of its topic's name, also when the topic is gone. */
 import { Slots } from '../../base/concurrently.ts'
 import { asError } from '../../base/errors.ts'
+import { isFatal } from '../../base/faults.ts'
 import type { TopicId } from '../../base/ids.ts'
 import { outsideTenantHint } from '../../broker/access/acl-authorizer.ts'
 import { type AccessRule, accessRules, permits, topicRules } from '../../broker/access/api-permissions.ts'
 import { auditResult } from '../../broker/request/audit.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
-import { isFatal } from '../../engine/api/faults.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { TableStore } from '../../engine/api/table-store.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'

@@ -4,14 +4,14 @@
  * positions only hold more, until the next check.
  */
 import { counted } from '../../base/counted.ts'
+import { isFatal } from '../../base/faults.ts'
 import type { TopicId } from '../../base/ids.ts'
-import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
-import { isFatal } from '../../engine/api/faults.ts'
 import type { DueSegment, HeldTopic, Hold } from '../../engine/api/holds.ts'
 import { isLed } from '../../engine/api/led-partitions.ts'
 import type { ChangedTopics, PartitionStore, Storage } from '../../engine/api/storage.ts'
 import { type Clock, deletionTimeMs } from '../../io/clock.ts'
 import type { ServiceLifetime } from '../../io/lifetime.ts'
+import type { ClusterNote } from '../../wire/internal/cluster-findings.ts'
 import { type Progress, progressOf } from './metadata.ts'
 import { resumeOffset } from './partition-reader.ts'
 import { folderOf, readTable, type StoredTable } from './stored-tables.ts'

@@ -1,5 +1,5 @@
 /** The requests of `tidelog table`, and those that the serving node then sends to the others. */
-import { nodeApi, toolApi } from '../../engine/api/peer-api.ts'
+import { nodeApi, toolApi } from '../../wire/internal/peer-api.ts'
 import { array, int16, int32, int64, nullableString, string, struct, uuid } from '../../wire/messages/schema.ts'
 
 const outcome = { errorCode: int16, errorMessage: nullableString }

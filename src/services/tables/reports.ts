@@ -1,9 +1,10 @@
 /** Reports on the writers of tables: their figures, their failures, and the sizes that count against tenants. */
+
+import { isFatal } from '../../base/faults.ts'
 import { noTopicId, type TopicId } from '../../base/ids.ts'
 import { printable } from '../../base/printable.ts'
 import type { BrokerDeps } from '../../broker/request/context.ts'
-import type { ClusterNote } from '../../engine/api/cluster-findings.ts'
-import { isFatal } from '../../engine/api/faults.ts'
+import type { ClusterNote } from '../../wire/internal/cluster-findings.ts'
 import { type TableTopic, writerOf } from './deleted-topics.ts'
 import { noWriter, storedFiguresOf, type TableFigures } from './figures.ts'
 import { tableWritersApi } from './messages.ts'

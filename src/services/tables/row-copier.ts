@@ -5,7 +5,7 @@
 
 import type { Slots } from '../../base/concurrently.ts'
 import { asError, TidelogError } from '../../base/errors.ts'
-import { isFatal } from '../../engine/api/faults.ts'
+import { isFatal } from '../../base/faults.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { SchemaKey, SchemasById } from '../../io/schemas.ts'
 import type { EncodedRows } from '../../io/table-format.ts'

@@ -12,7 +12,7 @@
 import { backoffMs } from '../../base/backoff.ts'
 import type { Slots } from '../../base/concurrently.ts'
 import { asError, TidelogError } from '../../base/errors.ts'
-import { isFatal } from '../../engine/api/faults.ts'
+import { isFatal } from '../../base/faults.ts'
 import { deletionTimeMs } from '../../io/clock.ts'
 import { type FailureSources, ServiceLifetime } from '../../io/lifetime.ts'
 import { isStoreError } from '../../io/object-store.ts'

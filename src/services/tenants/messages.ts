@@ -1,7 +1,7 @@
 /** The requests of `tidelog tenant`. */
 
 import { tenantLimits } from '../../cluster/state/record-tables.ts'
-import { toolApi } from '../../engine/api/peer-api.ts'
+import { toolApi } from '../../wire/internal/peer-api.ts'
 import { array, bool, int16, int32, int64, nullableString, string, struct } from '../../wire/messages/schema.ts'
 
 const outcome = { errorCode: int16, errorMessage: nullableString }

@@ -8,7 +8,7 @@ import type { ReadOutcome } from '../../../../src/engine/api/storage.ts'
 import type { Engine } from '../../../../src/engine/engine.ts'
 import { MemoryDisk } from '../../../../src/io/testing/disk.ts'
 import { FileSystem } from '../../../../src/io/testing/file-system.ts'
-import { restoreDisk } from '../../../../src/objects/restore/restoring.ts'
+import { restoreDisk } from '../../../../src/restore/from-store/restoring.ts'
 import type { DisklessFixture } from '../fixture.ts'
 
 export const journalOf = ({ run }: DisklessFixture) =>

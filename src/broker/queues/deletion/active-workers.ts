@@ -1,10 +1,10 @@
 /** Finds out whether a queue has workers. Those of tidelog's own interfaces are no members of the group. */
 import { newFeature } from '../../../engine/api/features.ts'
 import type { RequestForwarder } from '../../../engine/api/forward.ts'
-import { nodeApi } from '../../../engine/api/peer-api.ts'
 import type { Storage } from '../../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'
 import type { SharePartitionQueue } from '../../../queues/queue.ts'
+import { nodeApi } from '../../../wire/internal/peer-api.ts'
 import { bool, int16, string } from '../../../wire/messages/schema.ts'
 import { internalHandler } from '../../request/handler.ts'
 

@@ -5,8 +5,8 @@
  * `orders` of the namespace `topics.acme`. Such namespaces are not listed, or every table would appear twice.
  */
 import { asError } from '../../../base/errors.ts'
+import { isFatal } from '../../../base/faults.ts'
 import { topicRules } from '../../../broker/access/api-permissions.ts'
-import { isFatal } from '../../../engine/api/faults.ts'
 import type { Topic } from '../../../engine/api/storage.ts'
 import { folderOf, readTable } from '../../../services/tables/stored-tables.ts'
 import { HttpProblem } from '../problem.ts'

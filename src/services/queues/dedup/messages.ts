@@ -1,7 +1,7 @@
 /** The requests by which any node has a partition's leader store a batch once (docs/formats/added-records.md). */
 
-import { nodeApi } from '../../../engine/api/peer-api.ts'
 import { outcome } from '../../../engine/api/refusals.ts'
+import { nodeApi } from '../../../wire/internal/peer-api.ts'
 import {
   array,
   type Body,

@@ -3,10 +3,10 @@
  * offset it is complete. It has the records that its source calls unfinished, and those of the last `keepMs`.
  */
 
+import { canWait } from '../../../base/faults.ts'
 import type { IndexedRecordBatch } from '../../../broker/queues/queue-batch.ts'
 import type { BrokerConfigs } from '../../../config/configs.ts'
 import { within } from '../../../engine/api/deadline.ts'
-import { canWait } from '../../../engine/api/faults.ts'
 import { failure, type Refused } from '../../../engine/api/refusals.ts'
 import type { PartitionStore, Storage } from '../../../engine/api/storage.ts'
 import type { Clock } from '../../../io/clock.ts'

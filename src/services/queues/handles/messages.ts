@@ -1,6 +1,7 @@
 /** The requests by which any node asks a partition's leader about single jobs (docs/formats/job-handles.md). */
-import { nodeApi } from '../../../engine/api/peer-api.ts'
+
 import { outcome } from '../../../engine/api/refusals.ts'
+import { nodeApi } from '../../../wire/internal/peer-api.ts'
 import {
   array,
   type Body,

@@ -2,6 +2,8 @@
  * Stores and finds the ends of jobs, at partition leaders. An end is appended while its job is still locked, and the
  * acknowledgement follows. So a crash in between repeats the job, and never leaves it finished without its result.
  */
+
+import { canWait } from '../../../base/faults.ts'
 import type { TopicId } from '../../../base/ids.ts'
 import type { DeadLetterDeps } from '../../../broker/queues/dead-letters.ts'
 import { namesIn } from '../../../broker/queues/excerpts.ts'
@@ -9,7 +11,6 @@ import { pageBytesMax } from '../../../broker/queues/job-lists.ts'
 import type { LoadedQueues } from '../../../broker/queues/loaded-queues.ts'
 import { QueueDriver } from '../../../broker/queues/queue-driver.ts'
 import { within } from '../../../engine/api/deadline.ts'
-import { canWait } from '../../../engine/api/faults.ts'
 import { ok, type Refused } from '../../../engine/api/refusals.ts'
 import type { PartitionStore } from '../../../engine/api/storage.ts'
 import { sleep } from '../../../io/clock.ts'

@@ -1,7 +1,7 @@
 /** The requests about schedules. */
 
-import { nodeApi, toolApi } from '../../../engine/api/peer-api.ts'
 import { outcome } from '../../../engine/api/refusals.ts'
+import { nodeApi, toolApi } from '../../../wire/internal/peer-api.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import {
   array,

@@ -3,13 +3,14 @@
  * searches it from the claim's offset to its end, and appends only if no record there has the tick's headers. Nothing
  * expires, so this holds after an outage of any length. Usually the search covers the last few milliseconds.
  */
+
+import { canWait } from '../../../base/faults.ts'
 import type { Offset } from '../../../base/ids.ts'
 import { ropeOf } from '../../../base/rope.ts'
 import { IndexedRecordBatch } from '../../../broker/queues/queue-batch.ts'
 import { appendBatch, rulesOf } from '../../../broker/records/append.ts'
 import { within } from '../../../engine/api/deadline.ts'
 import { endOfFormerEpoch } from '../../../engine/api/epoch-end.ts'
-import { canWait } from '../../../engine/api/faults.ts'
 import { coded, failure, ok } from '../../../engine/api/refusals.ts'
 import type { PartitionStore, Storage, Topic } from '../../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'

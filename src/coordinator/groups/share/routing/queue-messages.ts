@@ -1,6 +1,6 @@
 /** The internal requests between partition leaders and the coordinator of a share group. Only nodes may send them. */
 
-import { nodeApi } from '../../../../engine/api/peer-api.ts'
+import { nodeApi } from '../../../../wire/internal/peer-api.ts'
 import {
   array,
   bool,
