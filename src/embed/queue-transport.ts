@@ -1,6 +1,5 @@
 /** A queue transport that calls a broker in this process directly. */
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
-import type { TakenRecord, TakenRecords } from '../broker/queues/api.ts'
 import { type FaultVerdict, injected } from '../broker/request/intercept.ts'
 import {
   bufferOf,
@@ -16,6 +15,7 @@ import type { AddedRecord, AddedRecords } from '../services/gateway/add-records.
 import type { Gateway } from '../services/gateway/gateway.ts'
 import { kindOfRefusal, type RefusalKind } from '../services/gateway/refusal-kinds.ts'
 import { addHeader } from '../services/queues/dedup/marks.ts'
+import type { TakenRecord, TakenRecords } from '../services/queues/model/api.ts'
 import { queuesOf, runControl } from '../services/queues/service.ts'
 
 /** Runs `work` with the in-process API (`Gateway`) of a broker that is currently serving. */

@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import type { Acknowledgement } from '../../src/broker/queues/api.ts'
 import { groupId, ok, topic } from '../../src/broker/queues/testing/queue-world.ts'
 import { machineClock, startNode, type TestNode } from '../../src/broker/testing/engine-broker.ts'
 import { brokerConfigs } from '../../src/config/configs.ts'
 import { type GroupConfigValues, setGroupConfigs } from '../../src/engine/api/group-configs.ts'
 import { MemoryDisk } from '../../src/io/testing/disk.ts'
+import type { Acknowledgement } from '../../src/services/queues/model/api.ts'
 import { queuesOf } from '../../src/services/queues/service.ts'
 import { delayHeader } from '../../src/wire/queue-frames.ts'
 

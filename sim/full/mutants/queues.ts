@@ -14,13 +14,13 @@ export const queueMutants = [
     'a superseded job is retried',
     'queues-handles',
     ['replaced job ran'],
-    ['src/broker/queues/job-controls.ts', 'core.supersede(offset)', '{}'],
+    ['src/services/queues/leaders/job-controls.ts', 'core.supersede(offset)', '{}'],
   ),
   planted(
     'a job that is cancelled while it runs is retried',
     'queues-handles',
     ['cancelled job delivered'],
-    ['src/broker/queues/job-controls.ts', 'core.cancelLocked(offset)', '{}'],
+    ['src/services/queues/leaders/job-controls.ts', 'core.cancelLocked(offset)', '{}'],
   ),
   planted(
     'the final state of a job that dies with its worker is not stored',
@@ -80,7 +80,7 @@ export const queueMutants = [
     'a cancellation is confirmed without effect',
     'queues-controls',
     ['cancelled job delivered'],
-    ['src/broker/queues/job-controls.ts', 'core.cancel(offset)', ''],
+    ['src/services/queues/leaders/job-controls.ts', 'core.cancel(offset)', ''],
   ),
   planted(
     'retention does not wait for a queue',
@@ -113,7 +113,7 @@ export const queueMutants = [
     ['src/queues/retries.ts', '...config, deliveryLimit,', '...config,'],
   ),
   planted('a queue forgets which jobs it has requeued', 'queues-dead-letters', cameAgain, [
-    'src/broker/queues/job-controls.ts',
+    'src/services/queues/leaders/job-controls.ts',
     'retried.add(offset)',
     '{}',
   ]),

@@ -1,6 +1,7 @@
 /** What must hold for jobs with ids, judged only by what clients have sent and received. Times are the simulator's. */
-import { isUnfinished } from '../../../src/broker/queues/found-job.ts'
+
 import { storeMsMax } from '../../../src/services/queues/handles/results.ts'
+import { isUnfinished } from '../../../src/services/queues/model/found-job.ts'
 import type { FoundJob } from '../../../src/wire/queue-operations.ts'
 
 /**

@@ -1,10 +1,10 @@
 /** Clients that add, replace, look up, cancel and promote jobs by id, workers that return results, and a schedule that skips. */
 import type { Prng } from '../../../src/base/prng.ts'
-import type { Acknowledgement, TakenRecord } from '../../../src/broker/queues/api.ts'
-import { isUnfinished } from '../../../src/broker/queues/found-job.ts'
 import type { Done } from '../../../src/engine/api/refusals.ts'
 import type { Gateway } from '../../../src/services/gateway/gateway.ts'
 import { kindOfRefusal } from '../../../src/services/gateway/refusal-kinds.ts'
+import type { Acknowledgement, TakenRecord } from '../../../src/services/queues/model/api.ts'
+import { isUnfinished } from '../../../src/services/queues/model/found-job.ts'
 import { queuesOf } from '../../../src/services/queues/service.ts'
 import { type Feature, startLimitMs } from '../cluster.ts'
 import { KafkaClient, orNull } from '../kafka-client.ts'

@@ -4,9 +4,9 @@
  * end retention must empty the topic and its dead letters.
  */
 import type { Prng } from '../../../src/base/prng.ts'
-import type { Acknowledgement, TakenRecord } from '../../../src/broker/queues/api.ts'
 import { clusterWide } from '../../../src/cluster/broker-configs.ts'
 import { ownLetterTopicOf } from '../../../src/security/own-letter-topics.ts'
+import type { Acknowledgement, TakenRecord } from '../../../src/services/queues/model/api.ts'
 import { queuesOf } from '../../../src/services/queues/service.ts'
 import { type Feature, startLimitMs } from '../cluster.ts'
 import type { NodesRun } from '../run.ts'

@@ -5,18 +5,19 @@
  * the configs of deleted queues.
  */
 
+import type { QueueId } from '../../coordinator/groups/share/queue-store.ts'
 import type { ShareQueueCoordinator } from '../../coordinator/groups/share/routing/coordinated-queues.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import type { DeletedQueues } from './deleted-queues.ts'
-import type { QueueLeaderRouter } from './leader-router.ts'
 
 export interface DeadLetterSweeperDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly coordinated: ShareQueueCoordinator
-  readonly leaders: QueueLeaderRouter
+  /** Has the partition's leader load a stored queue. */
+  load(queue: QueueId & { readonly groupId: string }): Promise<unknown>
   readonly deleted: DeletedQueues
   readonly fail: (error: unknown) => void
 }
@@ -52,13 +53,11 @@ export class DeadLetterSweeper {
   }
 
   async sweep(queues = this.#deps.coordinated.needingLeader()): Promise<void> {
-    const { leaders } = this.#deps
     const pending = queues.values()
-    const describeNext = async () => {
-      for (const { partition, ...queue } of pending)
-        if (!this.#lifetime.isOver) await leaders.describe({ ...queue, partitions: [{ partition, isStored: true }] })
+    const loadNext = async () => {
+      for (const queue of pending) if (!this.#lifetime.isOver) await this.#deps.load(queue)
     }
-    await Promise.all(Array.from({ length: requestsMax }, describeNext))
+    await Promise.all(Array.from({ length: requestsMax }, loadNext))
     if (!this.#lifetime.isOver) await this.#deps.deleted.expire()
   }
 }

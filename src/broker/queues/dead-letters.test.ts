@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset } from '../../base/ids.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
-import { withAction } from './messages.ts'
+import { withAction } from '../../services/queues/leaders/messages.ts'
 import { lettersRemedy } from './queue-health.ts'
 import { groupId, numbered, ok, QueueWorld, topic, valuesOf, type WorldOptions } from './testing/queue-world.ts'
 

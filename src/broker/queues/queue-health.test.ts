@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { shownQueues } from './counts.ts'
+import { shownQueues } from '../../services/queues/model/counts.ts'
 import { groupId, numbered, ok, QueueWorld, topic } from './testing/queue-world.ts'
 
 const scrape = { waitMs: 1_500 }

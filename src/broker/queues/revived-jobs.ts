@@ -3,6 +3,7 @@
  * keeps its offset, and nothing is appended to its topic, so other groups do not see it again.
  */
 
+import type { TopicId } from '../../base/ids.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import { failure } from '../../engine/api/refusals.ts'
 import type { PartitionStore } from '../../engine/api/storage.ts'
@@ -15,10 +16,17 @@ import { readBatchHeader } from '../../wire/record-batch.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import type { ReadMiss } from './batch-cache.ts'
 import { addressOf, ownHeaders } from './dead-letters.ts'
-import type { readLetterApi, retryApi } from './messages.ts'
+import type { readLetterApi } from './messages.ts'
 import { IndexedRecordBatch } from './queue-batch.ts'
 
-export type NamedLetter = Body<typeof retryApi.request>['letters'][number]
+export interface NamedLetter {
+  readonly offset: number
+  /** The hash of the job's key, or -1. */
+  readonly key: number
+  readonly letterTopicId: TopicId
+  readonly letterPartition: number
+  readonly letterOffset: number
+}
 
 const revivedOf = ({ key, ...rest }: NamedLetter): RevivedRecord => ({ ...rest, key: key < 0 ? null : key })
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { TakenRecord } from './api.ts'
+import type { TakenRecord } from '../../services/queues/model/api.ts'
 import { groupId, numbered, ok, QueueWorld, topic, watched } from './testing/queue-world.ts'
 
 /** Accepts each record in a request of its own that may wait. No time passes. */

@@ -1,8 +1,8 @@
 /** `queue jobs`, `queue job`, `queue cancel`, `queue promote`, `queue pause` and `queue resume`. */
 import { exitCodes } from '../../base/errors.ts'
-import type { JobAddress } from '../../broker/queues/api.ts'
-import type { JobHandle } from '../../broker/queues/found-job.ts'
 import { changeJobApi, listQueueJobsApi, pauseQueueApi, showJobApi } from '../../services/queues/messages.ts'
+import type { JobAddress } from '../../services/queues/model/api.ts'
+import type { JobHandle } from '../../services/queues/model/found-job.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { withCluster } from '../client/connection.ts'
 import { requireSuccess, sendDirectQuery, sendDirectRequest } from '../client/direct-request.ts'

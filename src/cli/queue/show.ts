@@ -1,8 +1,8 @@
 /** `queue ls` and `queue info`. A count that is not known is null, and a dash in a table. */
 
-import { type LastError, lastErrorOf } from '../../broker/queues/api.ts'
-import { type ShownCounts, type ShownQueue, shownQueues } from '../../broker/queues/counts.ts'
 import { countQueuesApi, groupsPerRequestMax, unpackDescription } from '../../services/queues/messages.ts'
+import { type LastError, lastErrorOf } from '../../services/queues/model/api.ts'
+import { type ShownCounts, type ShownQueue, shownQueues } from '../../services/queues/model/counts.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import { withCluster } from '../client/connection.ts'
 import { sendDirectQuery, sendUntilCoordinated } from '../client/direct-request.ts'

@@ -1,9 +1,9 @@
 /** The faults of a rerun that meet a producer or a queue's worker. */
 import { BoundedMap } from '../../base/bounded-map.ts'
-import { parseReceipt, type Receipt } from '../../broker/queues/messages.ts'
 import type { Verdict } from '../../broker/request/intercept.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { QueueCall } from '../../server/net/queue-call.ts'
+import { parseReceipt, type Receipt } from '../../services/queues/leaders/messages.ts'
 import type { ProduceRequest } from '../../wire/messages/produce.ts'
 import { readBatchHeaderOfRope } from '../../wire/record-batch.ts'
 import type { FaultPlan } from './fault-plan.ts'

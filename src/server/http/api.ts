@@ -2,7 +2,6 @@
 
 import { topicIdText } from '../../base/ids.ts'
 import { accessRules } from '../../broker/access/api-permissions.ts'
-import { shownQueues } from '../../broker/queues/counts.ts'
 import { clientAddressesOf, hostSeen } from '../../cluster/metadata.ts'
 import { nearestName } from '../../config/nearest-name.ts'
 import type { PartitionStore, SegmentFacts, Topic } from '../../engine/api/storage.ts'
@@ -15,6 +14,7 @@ import { queueLag, totalLag, unknownLag } from '../../services/gateway/admin/tot
 import { partitionsWithoutCommit, recordsIn } from '../../services/gateway/admin/without-commit.ts'
 import type { GroupView } from '../../services/gateway/group-view.ts'
 import { isKnown, type PartitionView, unknownUnless } from '../../services/gateway/leader-offsets.ts'
+import { shownQueues } from '../../services/queues/model/counts.ts'
 import { consumerAssignment } from '../../wire/groups/consumer-protocol.ts'
 import { loadOf, movesOf } from './balance.ts'
 import { pageByName, pageByNumber, parsePageParams } from './paging.ts'

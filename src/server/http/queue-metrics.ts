@@ -1,6 +1,7 @@
 /** Metrics of queues. A partition whose counts are not known has no series. */
-import type { QueueCounts } from '../../broker/queues/api.ts'
+
 import type { QueueCounters } from '../../broker/queues/queue-driver.ts'
+import type { QueueCounts } from '../../services/queues/model/api.ts'
 import type { Metric } from './metric.ts'
 
 function ofPartition(name: string, help: string, figureOf: (counts: QueueCounts) => number | null): Metric {

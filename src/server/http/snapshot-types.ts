@@ -1,6 +1,5 @@
 /** The snapshot from which all metrics are written. */
 
-import type { QueueCounts } from '../../broker/queues/api.ts'
 import type { QueueCounters } from '../../broker/queues/queue-driver.ts'
 import type { StorePrices } from '../../config/store-prices.ts'
 import type { ListedGroup } from '../../coordinator/groups/model/requests.ts'
@@ -10,6 +9,7 @@ import type { ClusterView } from '../../engine/health/cluster-view.ts'
 import type { Tiering } from '../../engine/tiering/tiering.ts'
 import type { ClusterMetricsCollector } from '../../services/activity/activity.ts'
 import type { GroupOffset, GroupView } from '../../services/gateway/group-view.ts'
+import type { QueueCounts } from '../../services/queues/model/api.ts'
 import type { NodeAccess } from './subject.ts'
 
 export interface QueueSnapshot {

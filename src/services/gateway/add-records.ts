@@ -4,13 +4,13 @@
  * the rest preserves their order.
  */
 
-import type { IdRule } from '../../broker/queues/found-job.ts'
-import { type JobOptions, withJobOptions } from '../../broker/queues/job-options.ts'
 import { delayAdvice, isKeptFor, outlasts } from '../../broker/queues/retention.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { delayHeader } from '../../wire/queue-frames.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
+import type { IdRule } from '../queues/model/found-job.ts'
+import { type JobOptions, withJobOptions } from '../queues/model/job-options.ts'
 import type { NewRecord, Produced } from './new-records.ts'
 
 export interface AddedRecord extends NewRecord, JobOptions {

@@ -1,16 +1,16 @@
 /** The queue service's calls that name a job by its id. */
 
 import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
-import type { JobAddress, JobPosition } from '../../broker/queues/api.ts'
-import { endWaitMsMax, isUnfinished, type JobHandle } from '../../broker/queues/found-job.ts'
-import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
 import { type Done, failure, type Refused } from '../../engine/api/refusals.ts'
 import { sleep } from '../../io/clock.ts'
 import type { BodyOf, ResultOf } from '../../wire/queue-operations.ts'
 import type { Gateway } from '../gateway/gateway.ts'
-import type { Found } from '../gateway/job-handles.ts'
 import { idProblem } from './dedup/marks.ts'
 import { withRecords } from './history.ts'
+import type { JobAddress, JobPosition } from './model/api.ts'
+import { endWaitMsMax, isUnfinished, type JobHandle } from './model/found-job.ts'
+import { refuseQueueGroup } from './model/group-ids.ts'
+import type { Found } from './node/job-handles.ts'
 
 const lookupsMax = 5
 const letterMsMax = 2_000

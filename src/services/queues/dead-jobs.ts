@@ -6,18 +6,7 @@
 import type { Offset } from '../../base/ids.ts'
 import { accessRules, allowAll, permits, topicRules } from '../../broker/access/api-permissions.ts'
 import type { AuditEvent } from '../../broker/audit/events.ts'
-import {
-  type DescribedQueue,
-  type JobAddress,
-  type JobPosition,
-  parsePageCursor,
-  type Retried,
-} from '../../broker/queues/api.ts'
 import { addressOf, causeOf, type LetterAddress, outdatedAmong } from '../../broker/queues/dead-letters.ts'
-import { excerptOf, namesIn } from '../../broker/queues/excerpts.ts'
-import { isUnfinished, type JobHandle } from '../../broker/queues/found-job.ts'
-import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
-import { forgetDeadApi } from '../../broker/queues/messages.ts'
 import { audit } from '../../broker/request/audit.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
@@ -33,6 +22,11 @@ import { done, refusalOf, topicFor } from '../gateway/requests.ts'
 import { findWithLetter, namedJob } from './by-id.ts'
 import { idIn } from './dedup/marks.ts'
 import { letterIdOf } from './handles/queue-handles.ts'
+import { forgetDeadApi } from './leaders/messages.ts'
+import { type DescribedQueue, type JobAddress, type JobPosition, parsePageCursor, type Retried } from './model/api.ts'
+import { excerptOf, namesIn } from './model/excerpts.ts'
+import { isUnfinished, type JobHandle } from './model/found-job.ts'
+import { refuseQueueGroup } from './model/group-ids.ts'
 import { type DeadLetterRetry, isLetterOf, type Letter, type OneLetter, retryDeadLetters } from './retry.ts'
 
 interface Caller {

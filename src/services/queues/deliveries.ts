@@ -1,17 +1,17 @@
 /** The queue service's calls for workers: they take jobs from the partition leaders, and acknowledge them there. */
 
 import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
-import type { Acknowledged, Acknowledgement, TakenRecord, TakenRecords, TakeRequest } from '../../broker/queues/api.ts'
-import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
 import { errorText } from '../../broker/queues/job-errors.ts'
-import { byLeader } from '../../broker/queues/leader-router.ts'
-import { itemsMax, parseReceipt } from '../../broker/queues/messages.ts'
 import { delayAdvice } from '../../broker/queues/retention.ts'
 import { type Done, failure, failureIn, type Refused } from '../../engine/api/refusals.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import { receiptActions } from '../../wire/queue-operations.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import { needsReport } from './handles/node-handles.ts'
+import { byLeader } from './leaders/leader-router.ts'
+import { itemsMax, parseReceipt } from './leaders/messages.ts'
+import type { Acknowledged, Acknowledgement, TakenRecord, TakenRecords, TakeRequest } from './model/api.ts'
+import { refuseQueueGroup } from './model/group-ids.ts'
 
 const bytesMaxDefault = 1 << 20
 const bytesMaxLimit = 16 << 20

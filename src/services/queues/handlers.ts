@@ -1,5 +1,5 @@
 /** Handles the requests of `tidelog queue`. Any node serves them, under the client's ACLs. */
-import { parsePageCursor } from '../../broker/queues/api.ts'
+
 import type { ConnectionContext } from '../../broker/request/context.ts'
 import { type Handler, internalHandler } from '../../broker/request/handler.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
@@ -23,6 +23,7 @@ import {
   retryDeadLettersApi,
   showJobApi,
 } from './messages.ts'
+import { parsePageCursor } from './model/api.ts'
 import { type QueueService, queuesOf } from './service.ts'
 import { shownJob } from './shown-job.ts'
 

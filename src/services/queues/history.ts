@@ -2,8 +2,7 @@
  * Lists the jobs that have ended (decision 104). Their ends come from the results topic. Their records are read from
  * the queue's topic, so no value is copied to a topic with other ACLs.
  */
-import { pageBytesMax } from '../../broker/queues/job-lists.ts'
-import { listApi, unpackHeaders } from '../../broker/queues/messages.ts'
+
 import { type Done, failure, failureIn, type Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import { nameBytesMax } from '../../wire/queue-frames.ts'
@@ -12,6 +11,8 @@ import type { Gateway } from '../gateway/gateway.ts'
 import { contentToJson } from './dedup/marks.ts'
 import { decodeEnd, foundJobOf, resultsTopicOf } from './handles/ends.ts'
 import { listEndsApi } from './handles/messages.ts'
+import { pageBytesMax } from './leaders/job-lists.ts'
+import { listApi, unpackHeaders } from './leaders/messages.ts'
 
 const recordBytesMax = 4 * pageBytesMax
 const recordsMsMax = 2_000

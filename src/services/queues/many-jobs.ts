@@ -1,12 +1,13 @@
 /** Lists and clears the jobs of a queue across its partitions. The caller has checked the ACLs. */
-import type { JobPage, ListedJob, QueueDescription } from '../../broker/queues/api.ts'
-import { pageBytesMax } from '../../broker/queues/job-lists.ts'
-import type { QueueLeaderRouter } from '../../broker/queues/leader-router.ts'
-import { clearApi, listApi } from '../../broker/queues/messages.ts'
+
 import { type Done, failure, failureIn, type Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { listedStates } from '../../wire/queue-operations.ts'
+import { pageBytesMax } from './leaders/job-lists.ts'
+import type { QueueLeaderRouter } from './leaders/leader-router.ts'
+import { clearApi, listApi } from './leaders/messages.ts'
+import type { JobPage, ListedJob, QueueDescription } from './model/api.ts'
 
 interface Target {
   readonly leaders: QueueLeaderRouter

@@ -1,8 +1,6 @@
 /** The requests of `tidelog queue`, for operations that Kafka's APIs lack. */
 
 import type { Offset } from '../../base/ids.ts'
-import type { QueueDescription } from '../../broker/queues/api.ts'
-import { countFields, excerpt } from '../../broker/queues/messages.ts'
 import { outcome } from '../../engine/api/refusals.ts'
 import { toolApi } from '../../wire/internal/peer-api.ts'
 import {
@@ -16,6 +14,8 @@ import {
   string,
   struct,
 } from '../../wire/messages/schema.ts'
+import { countFields, excerpt } from './leaders/messages.ts'
+import type { QueueDescription } from './model/api.ts'
 
 export const groupsPerRequestMax = 20
 

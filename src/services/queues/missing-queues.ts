@@ -5,8 +5,6 @@
  */
 
 import { accessRules, topicRules } from '../../broker/access/api-permissions.ts'
-import type { LastError } from '../../broker/queues/api.ts'
-import type { QueueTotals } from '../../broker/queues/counts.ts'
 import type { BrokerDeps } from '../../broker/request/context.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
@@ -16,6 +14,8 @@ import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import { describeGroup } from '../gateway/group-view.ts'
 import { refuse } from '../gateway/outcomes.ts'
+import type { LastError } from './model/api.ts'
+import type { QueueTotals } from './model/counts.ts'
 
 const listMsMax = 1_500
 const groupsAtOnce = 32

@@ -1,7 +1,7 @@
 /** Converts a leader's description of a queue's partition to what callers see. */
 import type { Offset } from '../../base/ids.ts'
-import type { QueueDescription } from '../../broker/queues/api.ts'
-import type { QueueLeaderRouter } from '../../broker/queues/leader-router.ts'
+import type { QueueLeaderRouter } from './leaders/leader-router.ts'
+import type { QueueDescription } from './model/api.ts'
 
 type Told = NonNullable<Awaited<ReturnType<QueueLeaderRouter['describe']>>>['partitions'][number]
 

@@ -3,12 +3,12 @@
  * dead jobs therefore puts back only the newest of an id. Each job that it leaves out has another that stands for it.
  */
 import type { TopicId } from '../../base/ids.ts'
-import type { JobPosition } from '../../broker/queues/api.ts'
-import { asksQueue } from '../../broker/queues/found-job.ts'
 import type { Done } from '../../engine/api/refusals.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
-import type { JobHandles } from '../gateway/job-handles.ts'
 import { idKeyIn, ruleIn } from './dedup/marks.ts'
+import type { JobPosition } from './model/api.ts'
+import { asksQueue } from './model/found-job.ts'
+import type { JobHandles } from './node/job-handles.ts'
 
 interface DeadJob {
   readonly offset: number

@@ -8,10 +8,7 @@
  * retry may still hold locks on some.
  */
 
-import type { JobAddress, JobPosition, Retried, TakenRecord } from '../../broker/queues/api.ts'
 import { addressOf, outdatedAmong } from '../../broker/queues/dead-letters.ts'
-import type { QueueLeaderRouter } from '../../broker/queues/leader-router.ts'
-import { cancelApi, withAction } from '../../broker/queues/messages.ts'
 import type { NamedLetter } from '../../broker/queues/revived-jobs.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
 import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
@@ -22,7 +19,10 @@ import { type Clock, sleep } from '../../io/clock.ts'
 import { keyHash } from '../../queues/key-order.ts'
 import { isOwnLetterTopic } from '../../security/own-letter-topics.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { JobHandles } from '../gateway/job-handles.ts'
+import type { QueueLeaderRouter } from './leaders/leader-router.ts'
+import { cancelApi, withAction } from './leaders/messages.ts'
+import type { JobAddress, JobPosition, Retried, TakenRecord } from './model/api.ts'
+import type { JobHandles } from './node/job-handles.ts'
 import { replacedAmong } from './replaced-jobs.ts'
 
 export interface DeadLetterRetryDeps {

@@ -9,7 +9,6 @@ import { type AccessRule, accessRules, allowAll, topicRules } from '../../broker
 import { configOperations } from '../../broker/admin/config-changes.ts'
 import { resourceTypes } from '../../broker/admin/config-resources.ts'
 import { incrementalAlterConfigs } from '../../broker/handlers/incremental-alter-configs.ts'
-import { refuseQueueGroup } from '../../broker/queues/group-ids.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { topicSettings } from '../../config/configs.ts'
 import { keyConcurrencyMax } from '../../config/group-config-table.ts'
@@ -28,6 +27,7 @@ import { handleHere } from '../gateway/requests.ts'
 import { delayConfig } from '../gateway/topics.ts'
 import { acceptsResultsConfig, resultsTopicName } from './handles/ends.ts'
 import { checkQueueGroup, refuseMissingGroup, refuseWrongGroup } from './missing-queues.ts'
+import { refuseQueueGroup } from './model/group-ids.ts'
 
 /** Queue settings as supplied by a client, not yet validated. */
 export type QueueSettings = { readonly [Name in Exclude<keyof BodyOf<'setup'>, 'topic'>]?: unknown }

@@ -1,11 +1,12 @@
 /** Jobs as the console and the command line show them: with excerpts in place of their records. */
-import type { JobPosition } from '../../broker/queues/api.ts'
-import { excerptOf } from '../../broker/queues/excerpts.ts'
-import type { JobHandle } from '../../broker/queues/found-job.ts'
+
 import type { Done } from '../../engine/api/refusals.ts'
 import type { JsonBytes } from '../../wire/json-bytes.ts'
 import type { BodyOf, FoundJob } from '../../wire/queue-operations.ts'
 import type { JobById, JobHistory } from '../gateway/admin/types.ts'
+import type { JobPosition } from './model/api.ts'
+import { excerptOf } from './model/excerpts.ts'
+import type { JobHandle } from './model/found-job.ts'
 import type { QueueService } from './service.ts'
 
 /** A dead job is also looked up among the dead letters, which have it even if the queue keeps no results. */

@@ -1,6 +1,6 @@
 /** The grammar of the text protocol. A command is a keyword, usually a topic, and the rest of the line. */
 import { type AccessRule, clusterRule, type OpenRule, topicRule } from '../../broker/access/api-permissions.ts'
-import type { Acknowledgement } from '../../broker/queues/api.ts'
+import type { Acknowledgement } from '../queues/model/api.ts'
 
 export type TextCommand =
   | { readonly do: 'register' | 'state'; readonly topic: string }

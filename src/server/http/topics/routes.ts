@@ -5,7 +5,6 @@
 
 import { array, boolean, integer, map, object, oneOf, string } from '../../../base/json-schema.ts'
 import type { OpenRule } from '../../../broker/access/api-permissions.ts'
-import { parsePageCursor } from '../../../broker/queues/api.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
 import type { Done } from '../../../engine/api/refusals.ts'
 import { deleteGroup, previewReset, resetGroup } from '../../../services/gateway/admin/group-changes.ts'
@@ -23,6 +22,7 @@ import type { ConfigChange, Cut, Move } from '../../../services/gateway/admin/ty
 import * as schemas from '../../../services/gateway/admin/types.ts'
 import type { Gateway } from '../../../services/gateway/gateway.ts'
 import type { SeenTopic } from '../../../services/gateway/requests.ts'
+import { parsePageCursor } from '../../../services/queues/model/api.ts'
 import { scheduleList } from '../../../services/queues/schedules/types.ts'
 import { shownHistory, shownJob } from '../../../services/queues/shown-job.ts'
 import { endStates, listedStates } from '../../../wire/queue-operations.ts'

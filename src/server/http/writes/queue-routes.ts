@@ -1,9 +1,9 @@
 /** The routes that produce records and work on queues. docs/http.md guarantees their formats. */
 
 import type { Schema } from '../../../base/json-schema.ts'
-import type { Acknowledgement, TakenRecord } from '../../../broker/queues/api.ts'
 import type { SharedQuota } from '../../../services/gateway/gateway.ts'
 import { contentToJson } from '../../../services/queues/dedup/marks.ts'
+import type { Acknowledgement, TakenRecord } from '../../../services/queues/model/api.ts'
 import { queuesOf, runControl } from '../../../services/queues/service.ts'
 import { type BodyOf, type Control, controls, deliveryOperations } from '../../../wire/queue-operations.ts'
 import { problem, problemStatus } from '../problem.ts'

@@ -4,8 +4,6 @@
  */
 
 import { forEachConcurrently } from '../../../base/concurrently.ts'
-import type { DescribedQueue, Scrape } from '../../../broker/queues/api.ts'
-import { type ShownCounts, type ShownQueue, shownQueues } from '../../../broker/queues/counts.ts'
 import type { LookupBudget } from '../../../broker/records/record-timestamp-cache.ts'
 import type { DescribedGroup, ListedGroup } from '../../../coordinator/groups/model/requests.ts'
 import { within } from '../../../engine/api/deadline.ts'
@@ -14,6 +12,8 @@ import type { PartitionStore } from '../../../engine/api/storage.ts'
 import type { Clock } from '../../../io/clock.ts'
 import { nextTurn } from '../../../io/turns.ts'
 import { consumerAssignment } from '../../../wire/groups/consumer-protocol.ts'
+import type { DescribedQueue, Scrape } from '../../queues/model/api.ts'
+import { type ShownCounts, type ShownQueue, shownQueues } from '../../queues/model/counts.ts'
 import type { GroupView } from '../group-view.ts'
 import { lagIn } from '../lag.ts'
 import { type ExtentDeps, type Extents, extentsOf, sumOf } from './extents.ts'

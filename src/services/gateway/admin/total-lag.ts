@@ -1,5 +1,5 @@
 /** The lag of several partitions, topics or queues together. It is unknown if that of any part is. */
-import type { ShownCounts } from '../../../broker/queues/counts.ts'
+import type { ShownCounts } from '../../queues/model/counts.ts'
 import { sumOf } from './extents.ts'
 import type { Lag } from './types.ts'
 

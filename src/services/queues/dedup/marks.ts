@@ -4,7 +4,6 @@
  */
 
 import type { TopicId } from '../../../base/ids.ts'
-import type { IdRule } from '../../../broker/queues/found-job.ts'
 import { digestOf } from '../../../security/digest.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { idHeader } from '../../../wire/queue-frames.ts'
@@ -13,6 +12,7 @@ import type { KafkaRecord } from '../../../wire/records.ts'
 import type { RecordPlace } from '../../gateway/add-records.ts'
 import { bytesToJson } from '../../gateway/json-bytes.ts'
 import type { NewRecord } from '../../gateway/new-records.ts'
+import type { IdRule } from '../model/found-job.ts'
 import { idKeyBytes } from './id-table.ts'
 
 export const addHeader = 'tidelog-add'

@@ -4,7 +4,7 @@ import type { Done } from '../../../engine/api/refusals.ts'
 import type { PartitionStore } from '../../../engine/api/storage.ts'
 import type { JobState } from '../../../queues/types.ts'
 import type { RecordPlace } from '../../gateway/add-records.ts'
-import type { JobHandles } from '../../gateway/job-handles.ts'
+import type { JobHandles } from '../node/job-handles.ts'
 
 export type OlderJob = RecordPlace & { readonly isSuperseded?: boolean }
 

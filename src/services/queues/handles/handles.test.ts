@@ -2,8 +2,6 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Offset } from '../../../base/ids.ts'
 import { allowAll } from '../../../broker/access/api-permissions.ts'
-import type { Acknowledgement } from '../../../broker/queues/api.ts'
-import { progressBytesMax, resultBytesMax } from '../../../broker/queues/found-job.ts'
 import {
   groupId,
   numbered,
@@ -15,6 +13,8 @@ import {
   watched,
 } from '../../../broker/queues/testing/queue-world.ts'
 import type { AddedRecord, Once } from '../../gateway/add-records.ts'
+import type { Acknowledgement } from '../model/api.ts'
+import { progressBytesMax, resultBytesMax } from '../model/found-job.ts'
 import type { QueueSettings } from '../setup.ts'
 import { endKeyOf } from './ends.ts'
 import { HandleSubsystem } from './node-handles.ts'

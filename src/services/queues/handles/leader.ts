@@ -3,9 +3,7 @@
  * index only says which offsets to ask it about. No response rests on the end of a job before that end is durable.
  */
 import { type BatchCache, batchFrom, type ReadMiss } from '../../../broker/queues/batch-cache.ts'
-import { refuseUnstored } from '../../../broker/queues/job-controls.ts'
 import type { LoadedQueues } from '../../../broker/queues/loaded-queues.ts'
-import { itemsMax } from '../../../broker/queues/messages.ts'
 import { QueueDriver } from '../../../broker/queues/queue-driver.ts'
 import { retryGroupPrefix } from '../../../coordinator/groups/model/internal-groups.ts'
 import type { QueueId, QueueStore } from '../../../coordinator/groups/share/queue-store.ts'
@@ -16,6 +14,8 @@ import { delayHeader } from '../../../wire/queue-frames.ts'
 import { foundStates } from '../../../wire/queue-operations.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import { addHeader, idKeyOf, idKeysIn } from '../dedup/marks.ts'
+import { refuseUnstored } from '../leaders/job-controls.ts'
+import { itemsMax } from '../leaders/messages.ts'
 import { type IdIndex, type IdIndexes, leaderChanged, unreadable } from './id-index.ts'
 import type { describeJobApi, findUnfinishedApi, Request, Response, watchJobApi } from './messages.ts'
 import { foundPerIdMin } from './messages.ts'

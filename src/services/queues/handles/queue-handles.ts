@@ -3,9 +3,7 @@
  * of running jobs, and the calls that wait for a job's end. None of it is stored, and it ends with the queue's driver.
  */
 
-import type { JobAddress } from '../../../broker/queues/api.ts'
 import { addressOf } from '../../../broker/queues/dead-letters.ts'
-import type { JobHandle } from '../../../broker/queues/found-job.ts'
 import type { QueueDriver } from '../../../broker/queues/queue-driver.ts'
 import { untilCalled } from '../../../broker/queues/waits.ts'
 import { retryGroupPrefix } from '../../../coordinator/groups/model/internal-groups.ts'
@@ -14,6 +12,8 @@ import { none, OffsetSet } from '../../../queues/offset-set.ts'
 import type { KafkaRecord } from '../../../wire/records.ts'
 import { hasOwnIds } from '../dedup/add-cache.ts'
 import { idIn, idKeyIn, idKeyOf } from '../dedup/marks.ts'
+import type { JobAddress } from '../model/api.ts'
+import type { JobHandle } from '../model/found-job.ts'
 import { type IdIndex, type IdIndexes, type IdSource, stillReading, unreadable } from './id-index.ts'
 
 const progressNodeBytesMax = 32 << 20

@@ -1,9 +1,10 @@
 /** Finds the first letter of a dead-letter topic's partition that a job still needs (decision 81). */
-import { parsePageCursor } from '../../../broker/queues/api.ts'
+
 import type { HeldTopic } from '../../../engine/api/holds.ts'
 import type { PartitionStore } from '../../../engine/api/storage.ts'
 import { isOwnLetterTopic } from '../../../security/own-letter-topics.ts'
 import type { Gateway } from '../../gateway/gateway.ts'
+import { parsePageCursor } from '../model/api.ts'
 import { queuesOf } from '../service.ts'
 
 export interface Held {

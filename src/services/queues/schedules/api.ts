@@ -2,8 +2,9 @@
  * The API of schedules for HTTP, the command line and embedding programs. It works at any node, under the caller's
  * ACLs. Errors are returned as values, and every call may be repeated.
  */
-import type { JobOptions } from '../../../broker/queues/job-options.ts'
+
 import type { Done } from '../../../engine/api/refusals.ts'
+import type { JobOptions } from '../model/job-options.ts'
 
 export interface Schedules {
   /**

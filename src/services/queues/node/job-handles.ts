@@ -1,10 +1,10 @@
 /** What the queue service needs of `services/queues/handles/`. The caller has checked the ACLs. */
-import type { TopicId } from '../../base/ids.ts'
-import type { Acknowledgement, JobPosition } from '../../broker/queues/api.ts'
-import type { Receipt } from '../../broker/queues/messages.ts'
-import type { Done } from '../../engine/api/refusals.ts'
-import type { JobState } from '../../queues/types.ts'
-import type { FoundJob } from '../../wire/queue-operations.ts'
+import type { TopicId } from '../../../base/ids.ts'
+import type { Done } from '../../../engine/api/refusals.ts'
+import type { JobState } from '../../../queues/types.ts'
+import type { FoundJob } from '../../../wire/queue-operations.ts'
+import type { Receipt } from '../leaders/messages.ts'
+import type { Acknowledgement, JobPosition } from '../model/api.ts'
 
 export type Found = Done<{ readonly job: FoundJob | null }>
 export type ReportedReceipt = Receipt & { readonly action: number; readonly error: string | null }

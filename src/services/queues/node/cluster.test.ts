@@ -1,10 +1,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Prng } from '../../base/prng.ts'
-import { offsetsTopicName } from '../../config/topic-names.ts'
-import { sleep } from '../../io/clock.ts'
-import { lockApi, watchApi } from './messages.ts'
-import { groupId, numbered, ok, QueueWorld, topic, valuesOf, watched } from './testing/queue-world.ts'
+import { Prng } from '../../../base/prng.ts'
+import {
+  groupId,
+  numbered,
+  ok,
+  QueueWorld,
+  topic,
+  valuesOf,
+  watched,
+} from '../../../broker/queues/testing/queue-world.ts'
+import { offsetsTopicName } from '../../../config/topic-names.ts'
+import { sleep } from '../../../io/clock.ts'
+import { lockApi, watchApi } from '../leaders/messages.ts'
 
 const three = { nodes: 3, partitions: 3 }
 

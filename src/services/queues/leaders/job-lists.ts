@@ -1,15 +1,16 @@
 /** The partition leader's side of the requests that go through many jobs: listing them, and cancelling all that wait. */
-import { coded, failure, ok } from '../../engine/api/refusals.ts'
-import { type Clock, sleep } from '../../io/clock.ts'
-import type { ListedState } from '../../queues/types.ts'
-import type { Body } from '../../wire/messages/schema.ts'
-import { listedStates } from '../../wire/queue-operations.ts'
-import { excerptOf, namesIn } from './excerpts.ts'
-import type { LoadedQueues } from './loaded-queues.ts'
+
+import type { LoadedQueues } from '../../../broker/queues/loaded-queues.ts'
+import { QueueDriver } from '../../../broker/queues/queue-driver.ts'
+import { type QueueReader, readRecord } from '../../../broker/queues/queue-reader.ts'
+import { searchMsMax } from '../../../broker/queues/queue-takes.ts'
+import { coded, failure, ok } from '../../../engine/api/refusals.ts'
+import { type Clock, sleep } from '../../../io/clock.ts'
+import type { ListedState } from '../../../queues/types.ts'
+import type { Body } from '../../../wire/messages/schema.ts'
+import { listedStates } from '../../../wire/queue-operations.ts'
+import { excerptOf, namesIn } from '../model/excerpts.ts'
 import { type clearApi, type listApi, packHeaders } from './messages.ts'
-import { QueueDriver } from './queue-driver.ts'
-import { type QueueReader, readRecord } from './queue-reader.ts'
-import { searchMsMax } from './queue-takes.ts'
 
 type Listed = Body<typeof listApi.response>
 

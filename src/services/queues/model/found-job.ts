@@ -1,6 +1,6 @@
 /** What the operations on a job's id take and return. */
 
-import { type FoundJob, type idRules, listedStates } from '../../wire/queue-operations.ts'
+import { type FoundJob, type idRules, listedStates } from '../../../wire/queue-operations.ts'
 
 export const resultBytesMax = 16 << 10
 export const progressBytesMax = 1 << 10

@@ -1,38 +1,31 @@
-/** Assembles a node's queue components for the broker. docs/internals/queues.md has the overview. */
+/**
+ * What a node adds to its share groups' queues for tidelog's own interfaces: takes that wait, locks by receipt, and the
+ * controls of jobs. docs/internals/queues.md has the overview.
+ */
 
-import type { TopicId } from '../../base/ids.ts'
-import type { ShareGroupConfig } from '../../config/group-configs.ts'
-import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
-import type { RoutedQueueStore } from '../../coordinator/groups/share/routing/routed-queue-store.ts'
-import { within } from '../../engine/api/deadline.ts'
-import type { RequestForwarder } from '../../engine/api/forward.ts'
-import type { FaultHooks, Refused } from '../../engine/api/refusals.ts'
-import { failure, ok, refusalFor, refusalUnlessFatal, stopping } from '../../engine/api/refusals.ts'
-import type { Storage } from '../../engine/api/storage.ts'
-import type { Clock } from '../../io/clock.ts'
-import { ServiceLifetime } from '../../io/lifetime.ts'
-import type { Handler, Subsystem } from '../request/handler.ts'
-import { internalHandler } from '../request/handler.ts'
-import type { TakenRecord } from './api.ts'
-import { QueueCalendarFollower } from './calendar-follower.ts'
-import { DeadLetterSweeper } from './dead-letter-sweeper.ts'
-import { DeletedQueues } from './deleted-queues.ts'
-import { ActiveWorkers } from './deletion/active-workers.ts'
-import { JobControls } from './job-controls.ts'
-import { byLeader, QueueLeaderRouter } from './leader-router.ts'
-import { LoadedQueues, type LoadedQueuesDeps } from './loaded-queues.ts'
-import { handOverApi, itemsMax, leaderFailed, learnConfigsApi, readLetterApi, withAction } from './messages.ts'
-import { queueHealthApi } from './queue-health.ts'
-import { searchMsMax } from './queue-takes.ts'
-import { GatewayQueueDelivery } from './receipt-delivery.ts'
-import type { LeaderQueues } from './share/share-delivery.ts'
-import { ShareSessions } from './share/share-sessions.ts'
-import { ShareFetchDelivery } from './share-fetch-delivery.ts'
+import type { TopicId } from '../../../base/ids.ts'
+import type { LoadedQueues } from '../../../broker/queues/loaded-queues.ts'
+import type { LeaderQueues } from '../../../broker/queues/share/share-delivery.ts'
+import type { ShareSessions } from '../../../broker/queues/share/share-sessions.ts'
+import { ShareQueues, type ShareQueuesDeps } from '../../../broker/queues/share-queues.ts'
+import type { Handler, Subsystem } from '../../../broker/request/handler.ts'
+import type { ShareGroupConfig } from '../../../config/group-configs.ts'
+import type { QueueStore } from '../../../coordinator/groups/share/queue-store.ts'
+import { within } from '../../../engine/api/deadline.ts'
+import type { RequestForwarder } from '../../../engine/api/forward.ts'
+import type { Refused } from '../../../engine/api/refusals.ts'
+import { failure, refusalFor, refusalUnlessFatal, stopping } from '../../../engine/api/refusals.ts'
+import type { Storage } from '../../../engine/api/storage.ts'
+import type { Clock } from '../../../io/clock.ts'
+import { ServiceLifetime } from '../../../io/lifetime.ts'
+import { JobControls } from '../leaders/job-controls.ts'
+import { byLeader, QueueLeaderRouter } from '../leaders/leader-router.ts'
+import { itemsMax, withAction } from '../leaders/messages.ts'
+import { GatewayQueueDelivery } from '../leaders/receipt-delivery.ts'
+import type { TakenRecord } from '../model/api.ts'
 import { type LongPollRequest, QueueLongPolls, type QueueLongPollsDeps } from './waiting-takes.ts'
 
-export interface QueueSubsystemDeps extends Omit<LoadedQueuesDeps, 'fail' | 'permit' | 'readLetter'>, FaultHooks {
-  readonly store: RoutedQueueStore
-}
+export type QueueSubsystemDeps = Omit<ShareQueuesDeps, 'isWaiting' | 'load'>
 
 export interface QueueServiceDeps {
   readonly storage: Storage
@@ -71,7 +64,6 @@ export class QueueSubsystem implements Subsystem {
    * others.
    */
   readonly receipts: GatewayQueueDelivery
-  readonly controls: JobControls
   readonly service: QueueServiceDeps
   readonly #lifetime: ServiceLifetime
   readonly #deps: QueueSubsystemDeps
@@ -79,7 +71,7 @@ export class QueueSubsystem implements Subsystem {
   #longPollsCount = 0
   /** The requests in flight that lock records for this node's takes, or release undelivered ones. */
   readonly #inFlight = new Set<Promise<unknown>>()
-  readonly #deadLetterSweeper: DeadLetterSweeper
+  readonly #shared: ShareQueues
   #dropIdleAtCount = idleLongPollsMax
   #waitingTakeCount = 0
 
@@ -87,58 +79,19 @@ export class QueueSubsystem implements Subsystem {
     const { storage, store, clock, forwarder } = deps
     this.#deps = deps
     this.#lifetime = new ServiceLifetime(clock)
-    this.loaded = new LoadedQueues({
-      ...deps,
-      fail: error => this.#report(error),
-      readLetter: async (groupId, { offset: jobOffset, letterTopicId, letterPartition, letterOffset }) => {
-        const topicId = letterTopicId as TopicId
-        const isDeleted = () => storage.topicById(topicId) === undefined
-        if (isDeleted() && (await storage.catchUp()) && isDeleted()) return { ...ok, batch: null }
-        return this.service.leaders.ask(
-          readLetterApi,
-          { groupId, topicId, partition: letterPartition, offset: letterOffset, jobOffset },
-          searchMsMax,
-        )
-      },
-      permit: async ({ groupId, starter, partition: { topicId, index } }, wanted) => {
-        const response = await this.service.leaders.permit({
-          groupId,
-          topicId,
-          partition: index,
-          wanted,
-          isKafka: starter === 'kafka',
-        })
-        return response?.errorCode === 0 ? response : null
-      },
-    })
     const failed = (error: unknown) => refusalUnlessFatal(error, 'queues', deps)
-    this.controls = new JobControls(this.loaded, clock, failed)
-    this.share = new ShareFetchDelivery(this.loaded, clock)
-    this.shareSessions = new ShareSessions({
-      sessionsMax: groupId => this.loaded.configOf(groupId).sessionsMax,
-      onEnd: member => {
-        // This runs when a connection closes, where no caller could handle an exception.
-        try {
-          this.share.releaseMember(member)
-        } catch (error) {
-          this.#report(error)
-        }
-      },
-    })
-    this.receipts = new GatewayQueueDelivery(this.loaded, clock)
-    const workers = new ActiveWorkers({
+    this.#shared = new ShareQueues({
       ...deps,
-      queues: this.loaded,
       isWaiting: groupId => this.#longPolls.values().some(pools => (pools.get(groupId)?.size ?? 0) > 0),
+      load: ({ partition, ...queue }) =>
+        this.service.leaders.describe({ ...queue, partitions: [{ partition, isStored: true }] }),
     })
-    this.handlers = [
-      workers.handler,
-      ...this.receipts.handlers,
-      ...this.controls.handlers,
-      internalHandler(queueHealthApi, () => ({ ...ok, ...this.loaded.health() })),
-      internalHandler(handOverApi, request => this.loaded.handOverPartition(request).then(() => ok), leaderFailed),
-      internalHandler(learnConfigsApi, ({ groupId }) => this.loaded.learnConfigs(groupId).then(() => ok), leaderFailed),
-    ]
+    this.loaded = this.#shared.loaded
+    this.share = this.#shared.delivery
+    this.shareSessions = this.#shared.sessions
+    this.receipts = new GatewayQueueDelivery(this.loaded, clock)
+    const controls = new JobControls(this.loaded, clock, failed)
+    this.handlers = [...this.#shared.handlers, ...this.receipts.handlers, ...controls.handlers]
     this.service = {
       storage,
       clock,
@@ -158,19 +111,6 @@ export class QueueSubsystem implements Subsystem {
       releaseUndelivered: (...records) => this.#releaseUndelivered(...records),
       failed,
     }
-    const fail = (error: unknown) => this.#report(error)
-    const deleted = new DeletedQueues({ ...deps, fail, hasWorkers: groupId => workers.exist(groupId) })
-    this.#deadLetterSweeper = new DeadLetterSweeper({ ...this.service, coordinated: store.local, deleted, fail })
-    const unfollow = clock.calendar?.follow(
-      new QueueCalendarFollower({
-        clock,
-        queues: () => this.loaded.all(),
-        isLoading: () => this.loaded.isLoading,
-        rateStops: () => this.controls.rateStops(),
-        loadAll: () => this.#deadLetterSweeper.sweep(store.local.all()),
-      }),
-    )
-    this.#lifetime.onEnd(unfollow)
     const unsubscribe = storage.onChange(changed => {
       for (const topicId of changed ?? this.#longPolls.keys())
         for (const pool of this.#longPolls.get(topicId)?.values() ?? []) pool.schedule()
@@ -189,9 +129,8 @@ export class QueueSubsystem implements Subsystem {
    */
   async close(): Promise<void> {
     this.#lifetime.end()
-    this.#deadLetterSweeper.close()
     for (const pools of this.#longPolls.values()) for (const pool of pools.values()) pool.endAll(stopping)
-    await this.loaded.close()
+    await this.#shared.close()
     const { clock } = this.#deps
     const untilMs = clock.monotonicMs() + releaseOnCloseMsMax
     while (this.#inFlight.size > 0) {

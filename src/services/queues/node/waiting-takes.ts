@@ -3,14 +3,14 @@
  * requests: each leader has at most one lock request in flight, which carries all waiting takes, and a take is sent to
  * one leader at a time. A leader that had no records gets a WatchQueues long poll instead of repeated lock requests.
  */
-import type { NodeId, TopicId } from '../../base/ids.ts'
-import type { Refused } from '../../engine/api/refusals.ts'
-import { failure, failureIn, leaderSilent } from '../../engine/api/refusals.ts'
-import type { Storage } from '../../engine/api/storage.ts'
-import { type Clock, sleep, type Timer } from '../../io/clock.ts'
-import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { TakenRecord } from './api.ts'
-import type { QueueLeaderRouter } from './leader-router.ts'
+import type { NodeId, TopicId } from '../../../base/ids.ts'
+import type { Refused } from '../../../engine/api/refusals.ts'
+import { failure, failureIn, leaderSilent } from '../../../engine/api/refusals.ts'
+import type { Storage } from '../../../engine/api/storage.ts'
+import { type Clock, sleep, type Timer } from '../../../io/clock.ts'
+import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
+import type { QueueLeaderRouter } from '../leaders/leader-router.ts'
+import type { TakenRecord } from '../model/api.ts'
 
 export interface QueueLongPollsDeps {
   readonly storage: Storage

@@ -1,8 +1,8 @@
 /** What the operations on queues (`services/queues/service.ts`) take and return. */
-import type { Offset } from '../../base/ids.ts'
-import type { JobError } from '../../queues/types.ts'
-import type { BodyOf, listedStates } from '../../wire/queue-operations.ts'
-import type { KafkaRecord } from '../../wire/records.ts'
+import type { Offset } from '../../../base/ids.ts'
+import type { JobError } from '../../../queues/types.ts'
+import type { BodyOf, listedStates } from '../../../wire/queue-operations.ts'
+import type { KafkaRecord } from '../../../wire/records.ts'
 import type { Excerpt } from './excerpts.ts'
 
 export interface JobPosition {

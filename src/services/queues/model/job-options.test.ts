@@ -1,8 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { AddedRecord } from '../../services/gateway/add-records.ts'
-import type { BodyOf } from '../../wire/queue-operations.ts'
-import { groupId, numbered, ok, QueueWorld, topic, valuesOf, type WorldOptions } from './testing/queue-world.ts'
+import {
+  groupId,
+  numbered,
+  ok,
+  QueueWorld,
+  topic,
+  valuesOf,
+  type WorldOptions,
+} from '../../../broker/queues/testing/queue-world.ts'
+import type { BodyOf } from '../../../wire/queue-operations.ts'
+import type { AddedRecord } from '../../gateway/add-records.ts'
 
 async function start(settings: object = {}, options: WorldOptions = {}): Promise<QueueWorld> {
   const world = await QueueWorld.start(options)

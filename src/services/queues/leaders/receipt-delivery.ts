@@ -4,40 +4,40 @@
  * already authorized the client.
  */
 
-import { canWait } from '../../base/faults.ts'
-import type { Offset } from '../../base/ids.ts'
-import type { QueueId } from '../../coordinator/groups/share/queue-store.ts'
-import { within } from '../../engine/api/deadline.ts'
-import type { Refused } from '../../engine/api/refusals.ts'
-import { coded, failure, ok } from '../../engine/api/refusals.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
-import { noNextRecord } from '../../engine/partition/next-record-time.ts'
-import type { Clock } from '../../io/clock.ts'
-import { nextTurn } from '../../io/turns.ts'
-import { receiptHolder } from '../../queues/handover.ts'
-import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
-import type { Body } from '../../wire/messages/schema.ts'
-import { receiptActions } from '../../wire/queue-operations.ts'
-import { type LookupBudget, RecordTimestampCache } from '../records/record-timestamp-cache.ts'
-import { internalHandler } from '../request/handler.ts'
-import type { TakenRecord } from './api.ts'
+import { canWait } from '../../../base/faults.ts'
+import type { Offset } from '../../../base/ids.ts'
+import { leaderFailed } from '../../../broker/queues/leader-handlers.ts'
+import type { LoadedQueues } from '../../../broker/queues/loaded-queues.ts'
+import { QueueDriver } from '../../../broker/queues/queue-driver.ts'
+import { type LockedRecords, searchMsMax } from '../../../broker/queues/queue-takes.ts'
+import { expiresByTime, isKeptFor } from '../../../broker/queues/retention.ts'
+import { untilCalled } from '../../../broker/queues/waits.ts'
+import { type LookupBudget, RecordTimestampCache } from '../../../broker/records/record-timestamp-cache.ts'
+import { internalHandler } from '../../../broker/request/handler.ts'
+import type { QueueId } from '../../../coordinator/groups/share/queue-store.ts'
+import { within } from '../../../engine/api/deadline.ts'
+import type { Refused } from '../../../engine/api/refusals.ts'
+import { coded, failure, ok } from '../../../engine/api/refusals.ts'
+import type { PartitionStore } from '../../../engine/api/storage.ts'
+import { noNextRecord } from '../../../engine/partition/next-record-time.ts'
+import type { Clock } from '../../../io/clock.ts'
+import { nextTurn } from '../../../io/turns.ts'
+import { receiptHolder } from '../../../queues/handover.ts'
+import { type KafkaErrorName, kafkaErrors } from '../../../wire/kafka-errors.ts'
+import type { Body } from '../../../wire/messages/schema.ts'
+import { receiptActions } from '../../../wire/queue-operations.ts'
+import type { TakenRecord } from '../model/api.ts'
 import { notReached } from './job-controls.ts'
-import type { LoadedQueues } from './loaded-queues.ts'
 import {
   acknowledgeApi,
   describeApi,
   formatReceipt,
   itemsMax,
   type LockResult,
-  leaderFailed,
   lockApi,
   packLock,
   watchApi,
 } from './messages.ts'
-import { QueueDriver } from './queue-driver.ts'
-import { type LockedRecords, searchMsMax } from './queue-takes.ts'
-import { expiresByTime, isKeptFor } from './retention.ts'
-import { untilCalled } from './waits.ts'
 
 type Request<A extends { readonly request: unknown }> = Body<A['request']>
 type Response<A extends { readonly response: unknown }> = Body<A['response']>

@@ -1,24 +1,15 @@
 /** Routes queue operations to partition leaders: by a direct call if this node leads, otherwise by a request. */
-import type { NodeId, TopicId } from '../../base/ids.ts'
-import type { QueueId } from '../../coordinator/groups/share/queue-store.ts'
-import type { Answer, RequestForwarder } from '../../engine/api/forward.ts'
-import type { Storage, Topic } from '../../engine/api/storage.ts'
-import { type Clock, sleep } from '../../io/clock.ts'
-import type { Api } from '../../wire/api-keys.ts'
-import { kafkaErrors } from '../../wire/kafka-errors.ts'
-import type { Body } from '../../wire/messages/schema.ts'
-import type { Scrape } from './api.ts'
-import {
-  acknowledgeApi,
-  describeApi,
-  type LockResult,
-  lockApi,
-  permitApi,
-  retryApi,
-  unpackLock,
-  watchApi,
-} from './messages.ts'
-import { durableMsMax } from './queue-writes.ts'
+import type { NodeId, TopicId } from '../../../base/ids.ts'
+import { durableMsMax } from '../../../broker/queues/queue-writes.ts'
+import type { QueueId } from '../../../coordinator/groups/share/queue-store.ts'
+import type { Answer, RequestForwarder } from '../../../engine/api/forward.ts'
+import type { Storage, Topic } from '../../../engine/api/storage.ts'
+import { type Clock, sleep } from '../../../io/clock.ts'
+import type { Api } from '../../../wire/api-keys.ts'
+import { kafkaErrors } from '../../../wire/kafka-errors.ts'
+import type { Body } from '../../../wire/messages/schema.ts'
+import type { Scrape } from '../model/api.ts'
+import { acknowledgeApi, describeApi, type LockResult, lockApi, retryApi, unpackLock, watchApi } from './messages.ts'
 import type { GatewayQueueDelivery, LockRequest } from './receipt-delivery.ts'
 
 export interface QueueLeaderRouterDeps {
@@ -40,10 +31,6 @@ const responseMs = 10_000
  */
 const leaderChangeMsMax = 3_000
 const leaderChangeRetryMs = 50
-/**
- * The timeout of a request for rate-limit permits. A later permit would count for the wrong part of the limit's window.
- */
-const permitMsMax = 500
 const direct = 'when leading'
 const durableChangeOptions = { direct, waitMs: durableMsMax + responseMs } as const
 const notLeaderCode = kafkaErrors.NOT_LEADER_OR_FOLLOWER
@@ -148,11 +135,6 @@ export class QueueLeaderRouter {
 
   retry(request: Request<typeof retryApi>) {
     return this.ask(retryApi, request, durableChangeOptions.waitMs)
-  }
-
-  /** Requests rate-limit permits. The leader of partition 0 grants them for all partitions. */
-  permit(request: Request<typeof permitApi>) {
-    return this.#ask(request.topicId, 0, permitApi, request, permitMsMax)
   }
 
   /**

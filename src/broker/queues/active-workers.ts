@@ -1,12 +1,12 @@
 /** Finds out whether a queue has workers. Those of tidelog's own interfaces are no members of the group. */
-import { newFeature } from '../../../engine/api/features.ts'
-import type { RequestForwarder } from '../../../engine/api/forward.ts'
-import type { Storage } from '../../../engine/api/storage.ts'
-import { type Clock, sleep } from '../../../io/clock.ts'
-import type { SharePartitionQueue } from '../../../queues/queue.ts'
-import { nodeApi } from '../../../wire/internal/peer-api.ts'
-import { bool, int16, string } from '../../../wire/messages/schema.ts'
-import { internalHandler } from '../../request/handler.ts'
+import { newFeature } from '../../engine/api/features.ts'
+import type { RequestForwarder } from '../../engine/api/forward.ts'
+import type { Storage } from '../../engine/api/storage.ts'
+import { type Clock, sleep } from '../../io/clock.ts'
+import type { SharePartitionQueue } from '../../queues/queue.ts'
+import { nodeApi } from '../../wire/internal/peer-api.ts'
+import { bool, int16, string } from '../../wire/messages/schema.ts'
+import { internalHandler } from '../request/handler.ts'
 
 const findWorkersApi = nodeApi(20_291, 'FindQueueWorkers', { groupId: string }, { errorCode: int16, isActive: bool })
 const findingWorkers = newFeature('Searches for the workers of a queue')

@@ -1,8 +1,8 @@
 /** Validates the options of single jobs, and turns them into record headers. */
 
-import { failure, type Refused } from '../../engine/api/refusals.ts'
-import type { Storage, Topic } from '../../engine/api/storage.ts'
-import { type JobOption, jobHeaders } from './job-headers.ts'
+import { type JobOption, jobHeaders } from '../../../broker/queues/job-headers.ts'
+import { failure, type Refused } from '../../../engine/api/refusals.ts'
+import type { Storage, Topic } from '../../../engine/api/storage.ts'
 
 export type JobOptions = { readonly [Option in JobOption]?: number | undefined }
 

@@ -1,13 +1,21 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Offset } from '../../base/ids.ts'
-import type { Partition } from '../../engine/partition/partition.ts'
-import { ManualClock } from '../../io/testing/clock.ts'
-import { MemoryDisk } from '../../io/testing/disk.ts'
-import { queuesOf } from '../../services/queues/service.ts'
-import { startNode } from '../testing/engine-broker.ts'
-import { type Acknowledgement, type JobPosition, parsePageCursor, type TakenRecord } from './api.ts'
-import { groupId, numbered, ok, QueueWorld, topic, valuesOf, watched } from './testing/queue-world.ts'
+import type { Offset } from '../../../base/ids.ts'
+import {
+  groupId,
+  numbered,
+  ok,
+  QueueWorld,
+  topic,
+  valuesOf,
+  watched,
+} from '../../../broker/queues/testing/queue-world.ts'
+import { startNode } from '../../../broker/testing/engine-broker.ts'
+import type { Partition } from '../../../engine/partition/partition.ts'
+import { ManualClock } from '../../../io/testing/clock.ts'
+import { MemoryDisk } from '../../../io/testing/disk.ts'
+import { type Acknowledgement, type JobPosition, parsePageCursor, type TakenRecord } from '../model/api.ts'
+import { queuesOf } from '../service.ts'
 
 const letters = 'dlq.jobs'
 

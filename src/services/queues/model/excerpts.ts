@@ -1,7 +1,7 @@
 /** The first bytes of a job's key or value, as lists of jobs show them. */
 import { isUtf8 } from 'node:buffer'
-import { idHeader, nameBytesMax, nameHeader } from '../../wire/queue-frames.ts'
-import type { KafkaRecord } from '../../wire/records.ts'
+import { idHeader, nameBytesMax, nameHeader } from '../../../wire/queue-frames.ts'
+import type { KafkaRecord } from '../../../wire/records.ts'
 
 export interface Excerpt {
   readonly text: string

@@ -1,7 +1,8 @@
 /** Checks the group that a client names as its queue. */
-import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
-import { failure, type Refused } from '../../engine/api/refusals.ts'
-import type { AccessRule } from '../access/api-permissions.ts'
+
+import type { AccessRule } from '../../../broker/access/api-permissions.ts'
+import { retryGroupPrefix } from '../../../coordinator/groups/model/internal-groups.ts'
+import { failure, type Refused } from '../../../engine/api/refusals.ts'
 
 const groupIdCharsMax = 1_000
 
