@@ -7,6 +7,7 @@
  *
  * Without `--s3` the store is a folder; with it a real S3 server on loopback (`test/support/s3-server.ts` says which). `--latency`: every
  * request takes so much longer, as over a network. The engine runs in this process, so that its share is the only difference.
+ * With `--s3`, each cold read is repeated with Node's HTTP client, which shows what `direct-gets.ts` saves.
  */
 import { mkdir } from 'node:fs/promises'
 import { setImmediate } from 'node:timers/promises'
@@ -52,6 +53,8 @@ const uploadsAtOnce = 3
 const getsAtOnce = 2
 const pieceBytes = 2 << 20
 
+let usesNodeClient = false
+
 /** Counts the gets of objects' blocks and ends, and makes requests as long as asked. */
 function measured(store: ObjectStore) {
   const counts = { gets: 0 }
@@ -61,9 +64,10 @@ function measured(store: ObjectStore) {
   }
   const counted: ObjectStore = {
     put: (...request) => late(() => store.put(...request)),
-    get: (...request) => {
+    get: (key, range) => {
       counts.gets++
-      return late(() => store.get(...request))
+      const asked = usesNodeClient && 'from' in range ? { from: range.from, length: range.length } : range
+      return late(() => store.get(key, asked))
     },
     list: (...request) => late(() => store.list(...request)),
     remove: keys => late(() => store.remove(keys)),
@@ -275,6 +279,11 @@ while (reads.length < rounds) {
   const round = { ours, bare, barest: await bareGets(false) }
   tell('cold read', round)
   reads.push(round)
+  if (!values.s3) continue
+  usesNodeClient = true
+  const { cpuPerMegabyte } = await readAll()
+  usesNodeClient = false
+  console.log(`${''.padEnd(10)} with Node's HTTP client ${cpuPerMegabyte.toFixed(2)} ms of CPU a MB`)
 }
 sumUp('cold reads', reads)
 await engine.close()

@@ -1,7 +1,7 @@
 /**
  * Large ranged GETs that read from the socket directly into their final buffers. Node's HTTP client allocates a buffer
- * for every 64 KiB of a response and copies into it. That costs more than everything else involved in reading old
- * records.
+ * for every 64 KiB of a response and copies into it. That doubles the engine's CPU time for reading old records;
+ * `node bench/store.ts --s3` measures both ways.
  *
  * Only the expected response is handled: status 206 with exactly the requested length. Any other response is discarded,
  * and the request is repeated with Node's client. All GETs then use Node's client for a while, so that a struggling
