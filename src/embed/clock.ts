@@ -4,10 +4,10 @@
  */
 import { isClosed, TidelogError } from '../base/errors.ts'
 import { runningHooks } from '../clients/queue/running-hooks.ts'
-import { within } from '../engine/api/deadline.ts'
 import type { CalendarFollower, Pending } from '../io/calendar.ts'
+import { within } from '../io/waits.ts'
 import { nodeClock } from '../platform/clock.ts'
-import { nextIteration, pause } from '../platform/real-time.ts'
+import { nextIteration, realPause } from '../platform/real-time.ts'
 import type { Server } from '../server/server.ts'
 import { shown, wrongUse } from './failure.ts'
 import type { FatalErrorState } from './fatal-error.ts'
@@ -83,7 +83,7 @@ class Advance {
     const time = this.#time
     if (time.nowMs() + ms >= timeMsMax) throw wrongUse(`advance(${ms}) would reach the year 3000.`)
     const untilMs = nodeClock.monotonicMs() + failoverMsMax
-    while (!haveLeaders(this.#brokers()) && nodeClock.monotonicMs() < untilMs) await pause(2)
+    while (!haveLeaders(this.#brokers()) && nodeClock.monotonicMs() < untilMs) await realPause(2)
     const startMs = time.nowMs()
     try {
       time.stopAt(startMs)
@@ -120,7 +120,7 @@ class Advance {
         const at = new Date(this.#time.nowMs()).toISOString()
         throw new TidelogError('TIMED_OUT', `The clock got to ${at}, and waited ${stopMsMax / 1000} s for ${pending}.`)
       }
-      await (pending === null ? nextIteration() : pause(1))
+      await (pending === null ? nextIteration() : realPause(1))
     }
   }
 

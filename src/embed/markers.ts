@@ -1,7 +1,7 @@
 /** As in Kafka, a commit returns before its markers are written. A test that reads next must still see its records. */
 import { transactionTopicName } from '../cluster/commands.ts'
-import { within } from '../engine/api/deadline.ts'
 import { sleep } from '../io/clock.ts'
+import { within } from '../io/waits.ts'
 import { nodeClock } from '../platform/clock.ts'
 import type { Server } from '../server/server.ts'
 

@@ -3,7 +3,7 @@ import { after, before, describe, it } from 'node:test'
 import { type Connection, connect } from '../clients/queue/connection.ts'
 import type { Job } from '../clients/queue/job.ts'
 import type { OpenQueue, Queue } from '../clients/queue/queue-types.ts'
-import { pause } from '../platform/real-time.ts'
+import { realPause } from '../platform/real-time.ts'
 import { queuesOf } from '../services/queues/service.ts'
 import { type EmbeddedBroker, startBroker } from './broker.ts'
 import { startCluster } from './cluster/cluster.ts'
@@ -72,7 +72,7 @@ for (const way of ['in the program', 'over HTTP']) {
       await using queue = await open('window', { idWindowMs: 1 })
       const add = () => queue.add({ value: 1, id: 'again' })
       const first = await add()
-      while ((await add()).offset === first.offset) await pause(2)
+      while ((await add()).offset === first.offset) await realPause(2)
       await assert.rejects(open('window', { idWindowMs: 0 }), { code: 'REFUSED', message: /idWindowMs/ })
     })
 
@@ -165,7 +165,7 @@ for (const way of ['in the program', 'over HTTP']) {
       await queue.add({ value: 'first' })
       await (await one(queue)).accept()
       let hasFired = false
-      void pause(1).then(() => (hasFired = true))
+      void realPause(1).then(() => (hasFired = true))
       for (let polls = 0; !hasFired; polls++) assert.ok((await queue.info()).ready === 0 && polls < 20_000)
     })
 
@@ -175,7 +175,7 @@ for (const way of ['in the program', 'over HTTP']) {
       await queue.add({ value: 'left' })
       const place = await queue.add({ value: 'retried' })
       for (const job of [await one(queue), await one(queue)]) await job.reject()
-      while ((await queue.info()).deadLettersWaiting > 0) await pause(2)
+      while ((await queue.info()).deadLettersWaiting > 0) await realPause(2)
       for (const job of [undefined, await one(letters)]) {
         await assert.rejects(queue.retryDead(job as never), { code: 'USAGE' })
       }
@@ -294,7 +294,7 @@ for (const way of ['in the program', 'over HTTP']) {
       }
       await using letters = await open<string>('dlq.failing', { group: 'readers' })
       assert.equal((await one(letters)).value, 'hard')
-      while ((await queue.info()).deadLettersWaiting > 0) await pause(2)
+      while ((await queue.info()).deadLettersWaiting > 0) await realPause(2)
       assert.deepEqual(await queue.retryDead(), { retried: 1, skipped: 0 })
       const again = await one(queue)
       assert.deepEqual([again.value, again.attempt], ['hard', 1])
@@ -326,7 +326,7 @@ for (const way of ['in the program', 'over HTTP']) {
       for (let round = 0; round < 5; round++) {
         const worker = queue.work(() => {})
         await queue.info()
-        await Promise.all([queue.add({ value: round }), pause(round).then(() => worker.stop())])
+        await Promise.all([queue.add({ value: round }), realPause(round).then(() => worker.stop())])
         for (const job of await queue.take()) await job.accept()
         assert.equal((await queue.info()).locked, 0)
       }
@@ -352,14 +352,14 @@ for (const way of ['in the program', 'over HTTP']) {
       await queue.add(['released', 'released', 'silent', 'silent'].map(value => ({ value })))
       const jobs = await queue.take({ max: 4, waitMs })
       await Promise.all(jobs.slice(0, 2).map(job => job.release()))
-      while ((await queue.info()).locked > 0) await pause(20)
+      while ((await queue.info()).locked > 0) await realPause(20)
       await using patient = await open<string>('suspects', { lockMs: 30_000 })
       const [events, together, all] = [[] as string[], Promise.withResolvers<void>(), Promise.withResolvers<void>()]
       const handler = async ({ value }: Job<string>) => {
         if (events.push(`+${value}`) === 2) together.resolve()
         await together.promise
         // Time for the worker to start another job, if it wrongly would.
-        await pause(50)
+        await realPause(50)
         if (events.push(`-${value}`) === 8) all.resolve()
       }
       patient.work(handler, { concurrency: 4 })

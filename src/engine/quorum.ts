@@ -5,8 +5,8 @@
 import type { NodeId } from '../base/ids.ts'
 import { isSeated } from '../cluster/control/voters.ts'
 import type { Clock } from '../io/clock.ts'
+import { within } from '../io/waits.ts'
 import type { Node } from '../node/node.ts'
-import { within } from './api/deadline.ts'
 import type { Quorum, QuorumMember, Storage } from './api/storage.ts'
 
 /** How long startup waits for nodes to become voters. Nodes that have just started normally need much less. */

@@ -4,11 +4,11 @@
  */
 import { forEachConcurrently } from '../base/concurrently.ts'
 import { type Clock, sleep } from '../io/clock.ts'
+import { retrying } from '../io/waits.ts'
 import { type LinkStatus, promoteTopicApi } from '../services/links/messages.ts'
 import { countQueuesApi, groupsPerRequestMax } from '../services/queues/messages.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../wire/messages/list-offsets.ts'
-import { withRetries } from '../wire/routing.ts'
 import type { Copier } from './copier.ts'
 import type { GroupRound } from './group-copier.ts'
 import { slices } from './linked-topics.ts'
@@ -49,7 +49,7 @@ export async function catchUp(copier: Copier, waiting: Waiting): Promise<CaughtU
   const ends = new Map<PartitionCopy, number>()
   const told = new Set<string>()
   let changed: string | null = null
-  return retrying(waiting, async () => {
+  return retryStep(waiting, async () => {
     try {
       const first = await checkSource(copier, ends)
       const others = [...(await copier.groups.leftOut()), ...(await copier.groups.behind())]
@@ -163,7 +163,7 @@ export async function promote(
   waiting: Waiting,
 ): Promise<readonly LinkStatus[]> {
   await forEachConcurrently(topicsAtOnce, names, name =>
-    retrying(waiting, async () => {
+    retryStep(waiting, async () => {
       const response = await target.ask(null, promoteTopicApi, { name })
       const { errorCode } = response
       if (errorCode === 0) return
@@ -173,7 +173,7 @@ export async function promote(
       throw new LinkError(why)
     }),
   )
-  const described = await retrying(waiting, async () => {
+  const described = await retryStep(waiting, async () => {
     await target.metadata([])
     return describeLinks(target, names)
   })
@@ -182,11 +182,11 @@ export async function promote(
 }
 
 /** Repeats `attempt` while it fails with a `LinkError`. After the timeout, that error ends the promotion. */
-export function retrying<T>({ clock, timeoutMs }: Waiting, attempt: () => Promise<T>): Promise<T> {
+export function retryStep<T>({ clock, timeoutMs }: Waiting, attempt: () => Promise<T>): Promise<T> {
   const untilMs = clock.monotonicMs() + timeoutMs
   const mayRetry = (error: unknown) =>
     error instanceof LinkError && !(error instanceof OtherClusterError) && clock.monotonicMs() < untilMs
-  return withRetries(clock, { gapMs: retryMs, mayRetry }, attempt).catch(error => {
+  return retrying(clock, { gapMs: retryMs, mayRetry }, attempt).catch(error => {
     throw new PromotionError(messageOf(error))
   })
 }

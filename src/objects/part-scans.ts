@@ -12,6 +12,7 @@ import { flattenRope, ropeOf } from '../base/rope.ts'
 import type { Segment } from '../chain/segment.ts'
 import type { Clock } from '../io/clock.ts'
 import type { ObjectRange, ObjectStore } from '../io/object-store.ts'
+import { within } from '../io/waits.ts'
 import { noteBatch, type ProducerTable } from '../log/producers/producers.ts'
 import { TransactionScan } from '../log/producers/transaction-scan.ts'
 import type { SegmentTransactions } from '../log/producers/transactions.ts'
@@ -47,15 +48,8 @@ export class ObjectTransactionScanner {
   async transactionsOf(part: TieredPart, waitMs: number): Promise<SegmentTransactions | null> {
     const scan = this.#scans.get(part.key) ?? this.#begin(part)
     this.#scans.set(part.key, scan)
-    const { promise: late, reject } = Promise.withResolvers<never>()
-    const timer = this.#clock.setTimer(waitMs, () =>
-      reject(new TidelogError('OVERLOADED', 'the read from the object store timed out')),
-    )
-    try {
-      return await Promise.race([scan, late])
-    } finally {
-      timer.cancel()
-    }
+    const timedOut = () => new TidelogError('OVERLOADED', 'the read from the object store timed out')
+    return await within(this.#clock, waitMs, scan, timedOut)
   }
 
   async #begin(part: TieredPart): Promise<SegmentTransactions | null> {

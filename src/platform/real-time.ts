@@ -77,8 +77,8 @@ export function keepAlive(): () => void {
   return () => port1.close()
 }
 
-/** Sleeps, and keeps the process alive meanwhile. */
-export async function pause(delayMs: number): Promise<void> {
+/** Sleeps in real time, and keeps the process alive meanwhile. */
+export async function realPause(delayMs: number): Promise<void> {
   const release = keepAlive()
   await new Promise<void>(resolve => startTimeout(delayMs, resolve))
   release()

@@ -11,6 +11,7 @@ import { isInternalTopic } from '../config/topic-names.ts'
 import type { Engine } from '../engine/engine.ts'
 import { waitToStop } from '../engine/stop-wait.ts'
 import type { Disk } from '../io/disk.ts'
+import { unlessAborted } from '../io/waits.ts'
 import { nodeClock, whileAlive } from '../platform/clock.ts'
 import { addressText, isLoopback } from '../platform/sockets/address.ts'
 import type { Authenticator } from '../security/authentication.ts'
@@ -272,7 +273,7 @@ async function register(startup: Startup, cluster: ClusterSettings, deps: Server
   const { kafka, text, http } = listeners
   const addresses = registeredAddresses(cluster, settings.advertise, kafka, { text, http }, settings.machine)
   awaitOwnName(startup, backend.engine.node.conditions, addresses[0]?.host ?? '')
-  await unlessAborted(signal, backend.begin(addresses))
+  await unlessAborted(backend.begin(addresses), signal)
   const { nodeId, identity } = backend.engine
   if (cluster.join !== undefined && identity.confirmed === 0)
     startup.log.info({ component: 'cluster' }, `joined as node ${nodeId}`)
@@ -314,16 +315,4 @@ function mustKnowClients(settings: Settings, authenticator: Authenticator): void
 
 function knowsClients({ host, insecureListen, tls }: Settings, { mechanisms }: Authenticator): boolean {
   return isLoopback(host) || insecureListen || mechanisms !== null || tls?.clientAuth === 'required'
-}
-
-async function unlessAborted(signal: AbortSignal, work: Promise<void>): Promise<void> {
-  const { promise, reject } = Promise.withResolvers<never>()
-  const abort = () => reject(signal.reason)
-  if (signal.aborted) abort()
-  signal.addEventListener('abort', abort)
-  try {
-    await Promise.race([work, promise])
-  } finally {
-    signal.removeEventListener('abort', abort)
-  }
 }

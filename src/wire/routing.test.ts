@@ -1,10 +1,12 @@
 /** Requests to any broker, to nodes, to the leaders of partitions and to coordinators. */
+
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { Clock } from '../io/clock.ts'
+import { retrying } from '../io/waits.ts'
 import { apis } from './api-keys.ts'
 import { kafkaErrorName, kafkaErrors } from './kafka-errors.ts'
-import { type Broker, type Failed, Router, type Transport, withRetries } from './routing.ts'
+import { type Broker, type Failed, Router, type Transport } from './routing.ts'
 
 const clock: Clock = {
   nowMs: () => 0,
@@ -116,10 +118,10 @@ describe('a request for leaders', () => {
   })
 })
 
-it('withRetries rejects with the error of the last attempt', async () => {
+it('retrying rejects with the error of the last attempt', async () => {
   const seen: boolean[] = []
   await assert.rejects(
-    withRetries(clock, twice, isRetry => Promise.reject(`attempt ${seen.push(isRetry)}`)),
+    retrying(clock, twice, isRetry => Promise.reject(`attempt ${seen.push(isRetry)}`)),
     /attempt 3/,
   )
   assert.deepEqual(seen, [false, true, true])

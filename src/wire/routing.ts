@@ -3,8 +3,8 @@
  * coordinator. Each of them brings a `Transport` with its connections and its errors, and says how long to retry.
  */
 import { InvariantViolation } from '../base/invariant.ts'
-import { pause, unlessAborted } from '../io/abortable.ts'
-import { type Clock, sleep } from '../io/clock.ts'
+import type { Clock } from '../io/clock.ts'
+import { pause, type Retries, unlessAborted } from '../io/waits.ts'
 import { type Api, apis } from './api-keys.ts'
 import { kafkaErrors } from './kafka-errors.ts'
 import { coordinatorKeyTypes } from './messages/find-coordinator.ts'
@@ -58,12 +58,6 @@ export interface Transport {
   onLookup?(): void
   /** A cluster whose storage nodes alone are up lists no brokers, and can still be administered. */
   readonly acceptsNoBrokers?: boolean
-}
-
-export interface Retries {
-  readonly gapMs: number
-  /** `count` is the number of retries so far. */
-  mayRetry(error: unknown, count: number): boolean
 }
 
 export interface LeaderOptions {
@@ -247,22 +241,6 @@ export class Router {
     const all = [...this.brokers.values(), ...this.seeds]
     const next = all.findIndex(({ key }) => key === this.current.key) + 1
     return [...all.slice(next), ...all.slice(0, next)]
-  }
-}
-
-/** Repeats a request, or a step of several. Rejects with the last error. */
-export async function withRetries<T>(
-  clock: Clock,
-  retries: Retries,
-  attempt: (isRetry: boolean) => Promise<T>,
-): Promise<T> {
-  for (let count = 0; ; count++) {
-    try {
-      return await attempt(count > 0)
-    } catch (error) {
-      if (!retries.mayRetry(error, count)) throw error
-    }
-    await sleep(clock, retries.gapMs)
   }
 }
 

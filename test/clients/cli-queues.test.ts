@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
 import { startBroker } from '../../src/index.ts'
-import { pause } from '../../src/platform/real-time.ts'
+import { realPause } from '../../src/platform/real-time.ts'
 import { QueueService } from '../../src/services/queues/service.ts'
 import { startCluster } from '../../src/testing.ts'
 import { apis } from '../../src/wire/api-keys.ts'
@@ -104,7 +104,7 @@ describe('the command line', () => {
     await print.add(['jams', 'tears', 'runs'].map(value => ({ value })))
     await print.add({ value: 'later' }, { delayMs: 3_600_000 })
     for (const job of await print.take({ max: 3, waitMs: 30_000 })) if (job.value !== 'runs') await job.reject()
-    while ((await print.info()).dead < 2) await pause(20)
+    while ((await print.info()).dead < 2) await realPause(20)
     assert.equal(await cli.text(['queue', 'pause', 'printers']), 'paused queue printers\n')
     const [info, locked, delayed, dead, refused, malformed] = await Promise.all([
       cli.run(['queue', 'info', 'printers']),
@@ -255,7 +255,7 @@ it('fails `queue ls` and `group ls` while groups have no coordinator', async () 
       .engine.nodes()
       .some(({ nodeId, isUp }) => nodeId === coordinator && isUp)
   )
-    await pause(50)
+    await realPause(50)
   const cli = new Cli(cluster.broker(other).bootstrap)
   for (const { code, stdout, stderr } of await Promise.all([
     cli.run(['queue', 'ls', '--json']),

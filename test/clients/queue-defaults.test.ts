@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Queue, startBroker } from '../../src/index.ts'
-import { pause } from '../../src/platform/real-time.ts'
+import { realPause } from '../../src/platform/real-time.ts'
 import { connect } from '../../src/queue.ts'
 import { ownLetterTopicOf } from '../../src/security/own-letter-topics.ts'
 import { startCluster } from '../../src/testing.ts'
@@ -13,7 +13,7 @@ const dayMs = 86_400_000
 async function kill(queue: Queue<unknown>, value: string): Promise<void> {
   await queue.add({ value })
   await (await queue.take({ waitMs: 20_000 }))[0]?.reject()
-  while (!(await deadOf(queue)).includes(value)) await pause(10)
+  while (!(await deadOf(queue)).includes(value)) await realPause(10)
 }
 
 const deadOf = async (queue: Queue<unknown>) => (await queue.jobs({ state: 'dead' })).jobs.map(({ value }) => value)

@@ -9,8 +9,8 @@
 import type { NodeId } from '../../base/ids.ts'
 import { byTopic } from '../../engine/api/by-topic.ts'
 import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
-import { within } from '../../engine/api/deadline.ts'
 import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import { within } from '../../io/waits.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type {

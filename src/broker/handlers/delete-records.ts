@@ -6,8 +6,8 @@
 
 import { noTopicId, type Offset, offset } from '../../base/ids.ts'
 import { byTopic } from '../../engine/api/by-topic.ts'
-import { within } from '../../engine/api/deadline.ts'
 import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import { within } from '../../io/waits.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { DeleteRecordsRequest, DeleteRecordsResponse } from '../../wire/messages/delete-records.ts'

@@ -6,14 +6,15 @@
  * Version 2+ adds `record_limit` and renewals. A request that renews locks fetches nothing, because the wait could
  * outlast the renewed locks.
  */
+
 import { emptyRope } from '../../base/rope.ts'
+import { pause } from '../../io/waits.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { ShareFetchRequest, ShareFetchResponse } from '../../wire/messages/share-fetch.ts'
 import { accessRules } from '../access/api-permissions.ts'
 import type { Acquired, QueuePartition } from '../queues/share/share-delivery.ts'
 import { partitionKey, type ShareSession, shareEpochs } from '../queues/share/share-sessions.ts'
-import { untilCalled } from '../queues/waits.ts'
 import { ClientZoneView, noRelays } from '../request/client-zone.ts'
 import type { RequestContext } from '../request/context.ts'
 import { handler } from '../request/handler.ts'
@@ -71,7 +72,7 @@ export const shareFetch = handler({
     const update = { added: named, forgotten: forgottenOf(request), connection: context.connection.signal }
     const session =
       epoch === shareEpochs.initial ? shareSessions.open(member, update) : shareSessions.resume(member, epoch, update)
-    if (session === 'SHARE_SESSION_LIMIT_REACHED') await pause(context, waitMs, update.connection)
+    if (session === 'SHARE_SESSION_LIMIT_REACHED' && waitMs > 0) await pause(clock, waitMs, update.connection)
     if (typeof session === 'string') return refusalOf(session)
 
     // Apply the acknowledgements first, so that new locks do not expire while the coordinator is slow.
@@ -143,8 +144,8 @@ async function fetch(
   // client's metadata must name the real leaders from now on.
   if (view !== null && elsewhere.some(partition => view.relayOf(partition) !== null))
     context.deps.relaying?.noteRack(context, noRelays)
-  if (bytes === 0 && elsewhere.length === 0)
-    await pause(context, Math.min(errorPauseMs, untilMs - clock.monotonicMs()), signal)
+  const pauseMs = Math.min(errorPauseMs, untilMs - clock.monotonicMs())
+  if (bytes === 0 && elsewhere.length === 0 && pauseMs > 0) await pause(clock, pauseMs, signal)
   return fetched
 }
 
@@ -154,10 +155,6 @@ const nothing = (error: KafkaErrorName): Acquired => ({ error, records: emptyRop
 function ledByOtherNode({ error, topicId, partition: index }: Fetched, { deps: { storage } }: RequestContext) {
   const partition = error === 'NOT_LEADER_OR_FOLLOWER' ? storage.topicById(topicId)?.partitions[index] : undefined
   return partition !== undefined && partition.leader >= 0 && partition.leader !== storage.nodeId ? partition : null
-}
-
-async function pause({ deps }: RequestContext, ms: number, signal: AbortSignal): Promise<void> {
-  if (ms > 0 && !signal.aborted) await untilCalled([], deps.clock, ms, signal)
 }
 
 function responseOf(

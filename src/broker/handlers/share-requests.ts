@@ -3,7 +3,7 @@
  * response.
  */
 import type { TopicId } from '../../base/ids.ts'
-import { within } from '../../engine/api/deadline.ts'
+import { within } from '../../io/waits.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { ShareAcknowledgeRequest } from '../../wire/messages/share-fetch.ts'
 import { type AccessRule, topicRules } from '../access/api-permissions.ts'

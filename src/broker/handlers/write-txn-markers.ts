@@ -5,7 +5,7 @@
  */
 
 import { auditTopicName } from '../../cluster/commands.ts'
-import { within } from '../../engine/api/deadline.ts'
+import { within } from '../../io/waits.ts'
 import { transactionApis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { WriteTxnMarkersRequest, WriteTxnMarkersResponse } from '../../wire/messages/write-txn-markers.ts'

@@ -3,8 +3,9 @@
  * reserve, and permits come only from a durable reserve. So a slow or failed write uses no permit, and the next leader
  * counts at least all that were given.
  */
-import { within } from '../../engine/api/deadline.ts'
+
 import type { Clock } from '../../io/clock.ts'
+import { within } from '../../io/waits.ts'
 import { type Permit, type Rate, RateLimit } from '../../queues/rate-limit.ts'
 import type { GrantedPermits } from '../../queues/types.ts'
 

@@ -10,12 +10,12 @@ import { queueMicrotask } from '../../base/fake-timers.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { concatRopes, crc32cOfRope, type Rope } from '../../base/rope.ts'
-import { within } from '../../engine/api/deadline.ts'
 import type { DeliveryStatus, RequestForwarder } from '../../engine/api/forward.ts'
 import type { RelayStore } from '../../engine/api/services.ts'
 import type { Clock } from '../../io/clock.ts'
 import { sleep } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
+import { within } from '../../io/waits.ts'
 import { type Delivery, deliverApi, frameKinds, isCall } from './messages.ts'
 
 export interface ForwardedCallSenderDeps {

@@ -6,8 +6,8 @@
 
 import { BoundedMap } from '../../base/bounded-map.ts'
 import type { Offset } from '../../base/ids.ts'
-import { within } from '../../engine/api/deadline.ts'
 import type { Acks, AppendOutcome, Refused } from '../../engine/api/storage.ts'
+import { within } from '../../io/waits.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { appendProduced, earlierBatchRefused, notLeaderYet, type OrderSlot, timedOutAppend } from '../records/append.ts'

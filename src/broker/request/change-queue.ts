@@ -6,9 +6,9 @@
  */
 
 import { isUndecided } from '../../base/faults.ts'
-import { within } from '../../engine/api/deadline.ts'
 import type { Clock } from '../../io/clock.ts'
 import { Turns } from '../../io/turns.ts'
+import { within } from '../../io/waits.ts'
 
 /** The limit on concurrent changes. The metadata remembers 1,024 outcomes; beyond that, commands are proposed again. */
 const changesInFlightMax = 64

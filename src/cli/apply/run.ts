@@ -2,12 +2,14 @@
  * `tidelog apply`: reads the file, plans and checks every change, and only then makes them. It keeps no state, so the
  * next run finishes an interrupted one (decision 120).
  */
+
 import { dirname } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { exitCodes } from '../../base/errors.ts'
+import { retrying } from '../../io/waits.ts'
 import { readBytes } from '../client/client-tls.ts'
 import { type ClusterConnection, withCluster } from '../client/connection.ts'
+import { clock } from '../client/kafka-client.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { BrokerFlags, OutputFlags } from '../terminal/options.ts'
 import { counted, note, printable, show } from '../terminal/output.ts'
@@ -41,7 +43,7 @@ export async function applyFile(path: string, flags: ApplyFlags): Promise<void> 
   let failure: CliError | null = null
   try {
     refuse(place, wanted.problems)
-    await retrying(wait, async () => {
+    await retryStep(wait, async () => {
       const { steps, problems, refused } = await withCluster(brokers, cluster => planAll(cluster, wanted, allowed))
       const changes = steps.flatMap(step => step.changes)
       if (problems.length === 0) planned = changes
@@ -134,18 +136,17 @@ async function runSteps(brokers: string, steps: readonly Step[], done: Change[])
   }
 }
 
-async function retrying(waitMs: number, work: () => Promise<void>): Promise<void> {
+function retryStep(waitMs: number, work: () => Promise<void>): Promise<void> {
   const endMs = performance.now() + waitMs
-  for (let said = ''; ; await sleep(againMs)) {
-    try {
-      return await work()
-    } catch (error) {
-      const failure = classified(error)
-      if (!isPassing(failure) || performance.now() >= endMs) throw failure
-      if (failure.message !== said) note(`waiting: ${failure.message}`)
-      said = failure.message
-    }
+  let said = ''
+  const mayRetry = (error: unknown) => {
+    const failure = classified(error)
+    if (!isPassing(failure) || performance.now() >= endMs) throw failure
+    if (failure.message !== said) note(`waiting: ${failure.message}`)
+    said = failure.message
+    return true
   }
+  return retrying(clock, { gapMs: againMs, mayRetry }, work)
 }
 
 const textOf = ({ kind, name, detail }: Change) => `${kind} ${name}${detail && `: ${detail}`}`

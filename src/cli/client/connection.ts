@@ -5,16 +5,18 @@
  *
  * A request has the newest version that both sides support, and rejects if any part of its response is an error.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { exitCodes } from '../../base/errors.ts'
 import { noTopicId } from '../../base/ids.ts'
 import { KafkaError } from '../../clients/kafka/api/errors.ts'
 import type { Connection, ConnectionPool, RequestBody } from '../../clients/kafka/inner/connecting.ts'
+import { type Retries, retrying } from '../../io/waits.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { coordinatorMoved, leaderMoved, kafkaErrorName as nameOfCode } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
-import { type Failed, type LedPartition, type Retries, type Route, Router, withRetries } from '../../wire/routing.ts'
+import { type Failed, type LedPartition, type Route, Router } from '../../wire/routing.ts'
 import { CliError, everyError, isConnectionFailure, kafkaErrorName } from '../terminal/failure.ts'
 import { parseBrokers } from './brokers.ts'
 import { kafkaSecurity, tokenOf } from './client-config.ts'
@@ -236,7 +238,7 @@ export class ClusterConnection implements AsyncDisposable {
   }
 
   withRetries<T>(attempt: (isRetry: boolean) => Promise<T>): Promise<T> {
-    return withRetries(clock, throughRestarts, attempt)
+    return retrying(clock, throughRestarts, attempt)
   }
 
   /** Like `call`, but leaves the errors in the response to the caller. */

@@ -15,7 +15,7 @@ import {
   type Generation,
   isNewTopic,
   type Reporter,
-  retrying,
+  retryPassing,
   toolMember,
   unlessAborted,
 } from '../../clients/kafka/inner/joining.ts'
@@ -126,7 +126,7 @@ class GroupReader {
       else cursor.seek(fallback)
     }
     try {
-      const cursors = await retrying(this.#reporter, ending, () => this.#cursorsOf(generation))
+      const cursors = await retryPassing(this.#reporter, ending, () => this.#cursorsOf(generation))
       if (!this.#isDone)
         await printCursors(this.#client, cursors, { ...this.#options, signal: ending, print }, relocate)
       this.#isDone ||= !ending.aborted
@@ -194,7 +194,7 @@ class GroupReader {
     if (this.#writes.length === 0) return
     try {
       const limit = AbortSignal.any([lost, this.#failed.signal])
-      await retrying(this.#reporter, limit, () => this.#commit(generation, Number.POSITIVE_INFINITY))
+      await retryPassing(this.#reporter, limit, () => this.#commit(generation, Number.POSITIVE_INFINITY))
     } catch (error) {
       if (!lost.aborted || this.#options.signal.aborted || (this.#isDone && this.#rejoinsLeft-- === 0)) throw error
     }

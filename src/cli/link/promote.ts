@@ -2,7 +2,7 @@
 import { exitCodes } from '../../base/errors.ts'
 import { Copier } from '../../link/copier.ts'
 import { lateRecordsIn, staleText } from '../../link/late-records.ts'
-import { catchUp, lateRecords, PromotionError, promote, retrying } from '../../link/promotion.ts'
+import { catchUp, lateRecords, PromotionError, promote, retryStep } from '../../link/promotion.ts'
 import { messageOf } from '../../link/remote-cluster.ts'
 import { describeLinks } from '../../link/target-links.ts'
 import { compareConfigs } from '../../link/verify/configs.ts'
@@ -40,7 +40,7 @@ export async function promoteTopics(flags: PromoteFlags): Promise<void> {
   const describe = () =>
     step(
       unchanged,
-      retrying(waiting, () => describeLinks(target, null)),
+      retryStep(waiting, () => describeLinks(target, null)),
     )
   const all = await describe()
   const before = all.filter(({ name }) => hasTopic(name))
@@ -77,7 +77,7 @@ export async function promoteTopics(flags: PromoteFlags): Promise<void> {
   for (const remark of caughtUp.remarks) warn(remark)
   const linked = (await describe()).filter(({ name }) => hasTopic(name))
   const chosen = linked.filter(({ name }) => copier.topics.byName.has(name))
-  const lateIn = (topics: readonly LinkStatus[]) => retrying(waiting, () => lateRecordsIn(source, target, topics))
+  const lateIn = (topics: readonly LinkStatus[]) => retryStep(waiting, () => lateRecordsIn(source, target, topics))
   const obstacles: string[] = []
   for (const topic of linked) {
     const isListed = chosen.includes(topic)

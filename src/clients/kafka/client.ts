@@ -32,7 +32,7 @@ import { closedError, Reporter } from './core/failures.ts'
 import { attributesOf } from './core/metrics.ts'
 import type { Settings } from './core/settings.ts'
 import { type AnyRecord, TopicFormat } from './core/topic-format.ts'
-import { unlessAborted, within } from './core/waits.ts'
+import { unlessAborted, withDeadline } from './core/waits.ts'
 import { isMatch, Subscription } from './groups/subscription.ts'
 import type { Destination } from './producing/call.ts'
 import { Producer } from './producing/producer.ts'
@@ -236,7 +236,7 @@ export class KafkaClient implements Kafka {
     const release = cluster.host.keepAlive()
     const stopped = Promise.all(Array.from(this.#consumers, consumer => consumer.stop({ timeoutMs })))
     const flushed = stopped.then(() => this.#transactor?.flushed()).then(() => this.#producer.flushed())
-    await within(cluster.host.clock, timeoutMs, [], signal => unlessAborted(flushed, signal)).catch(() => {})
+    await withDeadline(cluster.host.clock, timeoutMs, [], signal => unlessAborted(flushed, signal)).catch(() => {})
     this.#closed.abort(closedError())
     this.#producer.close()
     this.#transactor?.close()

@@ -1,6 +1,6 @@
 /** Waits until a queue has no job that is ready or running, by polling its counts. */
 import { TidelogError } from '../../base/errors.ts'
-import { pause } from '../../platform/real-time.ts'
+import { realPause } from '../../platform/real-time.ts'
 import type { QueueDeps } from './retries.ts'
 import type { QueueInfo } from './transport.ts'
 
@@ -36,7 +36,7 @@ export async function untilIdle({ name, clock }: QueueDeps, source: IdleSource, 
       const waitedMs = clock.monotonicMs() - beganMs
       if (waitedMs >= timeoutMs)
         throw new TidelogError('TIMED_OUT', `After ${timeoutMs} ms the queue ${name.topic} is not idle: ${busyReason}.`)
-      await pause(Math.min(waitedMs / 10, pollMsMax))
+      await realPause(Math.min(waitedMs / 10, pollMsMax))
     }
   } finally {
     timer.cancel()

@@ -7,7 +7,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { nextIteration } from '../../platform/real-time.ts'
-import { CallLimiter, type QueueDeps, RetryBackoff, retrying } from './retries.ts'
+import { CallLimiter, type QueueDeps, RetryBackoff, retryCall } from './retries.ts'
 import { noteHook, runningHooks } from './running-hooks.ts'
 import {
   type Added,
@@ -242,7 +242,7 @@ export class JobBatcher {
         for (const at of batchIndexes)
           Object.assign(calls[at]?.positions[indexes[at] as number] as AddedJob, positions[0])
       }
-      const retry = this.#limiter.run(() => retrying(this.#deps, attempt))
+      const retry = this.#limiter.run(() => retryCall(this.#deps, attempt))
       const forget = () => this.#replacementRetries.delete(retry)
       this.#replacementRetries.add(retry)
       retry.then(forget, forget)

@@ -5,7 +5,7 @@
 import { TidelogError } from '../../base/errors.ts'
 import type { FoundJob } from '../../wire/queue-operations.ts'
 import { parseJson } from '../shared/json.ts'
-import { CallLimiter, type QueueDeps, RetryBackoff, retrying } from './retries.ts'
+import { CallLimiter, type QueueDeps, RetryBackoff, retryCall } from './retries.ts'
 import type { UnfinishedState } from './transport.ts'
 
 export interface ResultOptions {
@@ -34,7 +34,7 @@ export class JobLookups {
   }
 
   find(id: string, signal?: AbortSignal): Promise<FoundJob | null> {
-    return this.#turns.run(() => retrying(this.#deps, () => this.#request(id, 0, signal)))
+    return this.#turns.run(() => retryCall(this.#deps, () => this.#request(id, 0, signal)))
   }
 
   async result(
@@ -87,7 +87,7 @@ export class JobLookups {
 
   #longPoll(id: string, waitMs: number, signal: AbortSignal): Promise<FoundJob | null> {
     this.#longPolls++
-    return retrying(this.#deps, () => this.#request(id, waitMs, signal)).finally(() => this.#longPolls--)
+    return retryCall(this.#deps, () => this.#request(id, waitMs, signal)).finally(() => this.#longPolls--)
   }
 
   async #request(id: string, waitMs: number, signal: AbortSignal | undefined): Promise<FoundJob | null> {

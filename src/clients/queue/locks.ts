@@ -1,6 +1,8 @@
 /** The job locks that a queue client holds. One timer renews them and detects those that have expired. */
+
 import { TidelogError } from '../../base/errors.ts'
 import type { Timer } from '../../io/clock.ts'
+import { within } from '../../io/waits.ts'
 import { keepAlive } from '../../platform/real-time.ts'
 import { AcknowledgementBatcher } from './acknowledgements.ts'
 import type { QueueDeps } from './retries.ts'
@@ -130,11 +132,12 @@ export class JobLockTracker {
   }
 
   /** Renews the locks that may be about to expire. Returns null if there are none. */
-  renewIfNearExpiry(locks: readonly JobLock[]): Promise<void> | null {
+  renewIfNearExpiry(locks: readonly JobLock[]): Promise<unknown> | null {
     const now = this.now()
     const nearExpiry = locks.filter(lock => elapsedFractionMax(lock, now) >= renewBeforeStartAtFraction)
     if (nearExpiry[0] === undefined) return null
-    return this.#waitAtMost(nearExpiry[0].lockMs / 2, Promise.all(nearExpiry.map(lock => this.#ensureRenewal(lock))))
+    const renewals = Promise.all(nearExpiry.map(lock => this.#ensureRenewal(lock)))
+    return within(this.#deps.clock, nearExpiry[0].lockMs / 2, renewals)
   }
 
   /** Undoes `finish`, for an acknowledgement that the broker has refused. */
@@ -210,7 +213,7 @@ export class JobLockTracker {
     const now = this.now()
     const aged = [...this.#held].filter(lock => lock.isRenewed && elapsedFractionMax(lock, now) >= renewEarlyAtFraction)
     const sent = Promise.all([this.#acknowledgements.drained(), ...aged.map(lock => this.#ensureRenewal(lock))])
-    await this.#waitAtMost(waitMs, sent)
+    await within(this.#deps.clock, waitMs, sent)
   }
 
   /**
@@ -221,7 +224,7 @@ export class JobLockTracker {
   async close(pendingTakes: Promise<unknown>): Promise<void> {
     await this.#acknowledgements.drained()
     const released = Promise.all([this.#releaseAllHeld(), pendingTakes.then(() => this.#releaseAllHeld())])
-    await this.#waitAtMost(releaseOnCloseMsMax, released).finally(keepAlive())
+    await within(this.#deps.clock, releaseOnCloseMsMax, released).finally(keepAlive())
   }
 
   async #releaseAllHeld(): Promise<void> {
@@ -233,13 +236,6 @@ export class JobLockTracker {
     const requests: Promise<void>[] = []
     while (receipts.length > 0) requests.push(transport.releaseUncounted(name, receipts.splice(0, releaseBatchMax)))
     await Promise.allSettled(requests)
-  }
-
-  async #waitAtMost(waitMs: number, work: Promise<unknown>): Promise<void> {
-    const { promise: waited, resolve } = Promise.withResolvers<void>()
-    const timer = this.#deps.clock.setTimer(waitMs, resolve)
-    await Promise.race([work, waited])
-    timer.cancel()
   }
 
   #scheduleCheck({ lockMs }: JobLock): void {

@@ -43,7 +43,7 @@ import type {
   QueueOptions,
   TakeOptions,
 } from './queue-types.ts'
-import { CallLimiter, type QueueDeps, retrying } from './retries.ts'
+import { CallLimiter, type QueueDeps, retryCall } from './retries.ts'
 import type {
   Added,
   CancelOutcome,
@@ -117,7 +117,7 @@ export function queueOpener({ transport, clock = nodeClock, open = new OpenQueue
     const queue: OpenedQueue<T> = new OpenedQueue(deps, format, onError, open, flag('named', named))
     // Null changes nothing. It makes a broker refuse that is too old for this client, because it lacks the field.
     const body = { topic: name.topic, ...settings, keyConcurrency: settings.keyConcurrency ?? (null as never) }
-    await retrying(deps, () => deps.transport.control(name.group, 'setup', body))
+    await retryCall(deps, () => deps.transport.control(name.group, 'setup', body))
     open.queues.add(queue)
     return queue
   }
@@ -380,7 +380,7 @@ class OpenedQueue<T> implements Queue<T> {
    * may still have been waiting for earlier calls.
    */
   #control<Name extends Control>(name: Name, body: BodyOf<Name>) {
-    return retrying(this.#deps, () => this.#deps.transport.control(this.group, name, body))
+    return retryCall(this.#deps, () => this.#deps.transport.control(this.group, name, body))
   }
 
   /**
@@ -394,7 +394,7 @@ class OpenedQueue<T> implements Queue<T> {
 
   async #callWithRetries<R>(call: (transport: Transport) => Promise<R>): Promise<R> {
     if (this.#isClosed) throw closedError()
-    return retrying(this.#deps, () => call(this.#deps.transport))
+    return retryCall(this.#deps, () => call(this.#deps.transport))
   }
 
   async #take(max: number, untilMs: number, signal: AbortSignal): Promise<Job<T>[]> {

@@ -1,7 +1,9 @@
 /** Retries a call while the broker is unavailable: during a restart, or until a cluster has a new leader. */
+
 import { backoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
+import { pause } from '../../io/waits.ts'
 import { keepAlive } from '../../platform/real-time.ts'
 import { Stopwatch } from './stopwatch.ts'
 import { isRetriable, type QueueName, type Transport } from './transport.ts'
@@ -55,18 +57,7 @@ export class RetryBackoff {
   }
 
   pause(delayMsMax: number, signal?: AbortSignal): Promise<void> {
-    const delayMs = delayMsMax * (0.5 + Math.random() / 2)
-    const release = keepAlive()
-    return new Promise(resolve => {
-      const end = () => {
-        timer.cancel()
-        signal?.removeEventListener('abort', end)
-        release()
-        resolve()
-      }
-      const timer = this.#deps.clock.setTimer(signal?.aborted === true ? 0 : delayMs, end)
-      signal?.addEventListener('abort', end)
-    })
+    return pause(this.#deps.clock, delayMsMax * (0.5 + Math.random() / 2), signal).finally(keepAlive())
   }
 
   failed(error: TidelogError): void {
@@ -80,7 +71,7 @@ export class RetryBackoff {
 }
 
 /** Repeats `call` until it succeeds or is refused. The timeout also ends an attempt that hangs. */
-export function retrying<T>(deps: QueueDeps, call: () => Promise<T>): Promise<T> {
+export function retryCall<T>(deps: QueueDeps, call: () => Promise<T>): Promise<T> {
   const retries = new RetryBackoff(deps)
   const attempts = async () => {
     while (!retries.isOverdue(0)) {

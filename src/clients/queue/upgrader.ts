@@ -3,9 +3,11 @@
  * has served a request over HTTP with the same credentials. So HTTP reports every lasting error, and a failed upgrade
  * needs no diagnosis: the requests stay on HTTP.
  */
+
 import type { ClientRequest, OutgoingHttpHeaders } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Clock } from '../../io/clock.ts'
+import { within } from '../../io/waits.ts'
 import { keepAlive } from '../../platform/real-time.ts'
 import { framesPath, framesProtocol, requestFrameBytesMax } from '../../wire/queue-frames.ts'
 import { FrameSocket } from './frame-socket.ts'
@@ -92,10 +94,7 @@ export class Upgrader {
   }
 
   async #waitFor(upgrading: Promise<void>, waitMs: number): Promise<void> {
-    const { promise: waited, resolve } = Promise.withResolvers<void>()
-    const timer = this.#clock.setTimer(waitMs, resolve)
-    await Promise.race([upgrading, waited]).finally(keepAlive())
-    timer.cancel()
+    await within(this.#clock, waitMs, upgrading).finally(keepAlive())
     this.#waiting = null
   }
 

@@ -10,8 +10,8 @@
 
 import type { TopicId } from '../../base/ids.ts'
 import { invariant, unreachable } from '../../base/invariant.ts'
-import { momentOf } from '../../engine/api/deadline.ts'
 import type { GroupNews } from '../../engine/api/events.ts'
+import { momentOf } from '../../engine/api/moment.ts'
 import type { TransactionMarker } from '../../engine/api/storage.ts'
 import type { Pending } from '../../io/calendar.ts'
 import { type Clock, deletionTimeMs, mayDeleteByAge } from '../../io/clock.ts'

@@ -30,7 +30,6 @@ import { ownCopy } from '../../base/own-copy.ts'
 import { type Rope, RopeCursor, ropeOf, sliceRope } from '../../base/rope.ts'
 import { isGivenUp } from '../../chain/segment.ts'
 import { isWithin } from '../../cluster/redundancy.ts'
-import { within } from '../../engine/api/deadline.ts'
 import type {
   AbortedTransaction,
   AppendOutcome,
@@ -41,6 +40,7 @@ import type {
 import { sleep } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import { nextTurn } from '../../io/turns.ts'
+import { within } from '../../io/waits.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readMarker } from '../../wire/control-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'

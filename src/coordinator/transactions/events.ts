@@ -14,8 +14,8 @@
  * - After every step, the driver forgets a transactional id for which `isKept` is false.
  */
 
-import type { Moment } from '../../engine/api/deadline.ts'
 import type { TransactionNews } from '../../engine/api/events.ts'
+import type { Moment } from '../../engine/api/moment.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Partitions } from './partition-sets.ts'
 import type {

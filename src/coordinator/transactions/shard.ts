@@ -8,8 +8,8 @@
  * which is discarded unless the request stores state. Between transactions, that state is packed.
  */
 import { invariant, unreachable } from '../../base/invariant.ts'
-import { momentOf } from '../../engine/api/deadline.ts'
 import type { TransactionNews } from '../../engine/api/events.ts'
+import { momentOf } from '../../engine/api/moment.ts'
 import { type Clock, deletionTimeMs, mayDeleteByAge } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { DeadlineTimers, type Timed } from '../state/deadlines.ts'

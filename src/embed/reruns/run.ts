@@ -1,6 +1,8 @@
 /** One run of a test, on a broker that injects at most one fault. */
+
 import { TidelogError } from '../../base/errors.ts'
 import { bodyOf, type Call, type Verdict, wrap } from '../../broker/request/intercept.ts'
+import { within } from '../../io/waits.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type EmbeddedBroker, startBroker } from '../broker.ts'
@@ -76,15 +78,11 @@ function withQuickHeartbeats(call: Call, verdict: Verdict | null): Verdict | nul
 }
 
 async function attempt(test: () => unknown, timeoutMs: number): Promise<Run['failed']> {
-  const late = Promise.withResolvers<never>()
-  const timedOut = () => late.reject(new TidelogError('TIMED_OUT', `The test did not end within ${timeoutMs} ms.`))
-  const timer = nodeClock.setTimer(timeoutMs, timedOut)
+  const timedOut = () => new TidelogError('TIMED_OUT', `The test did not end within ${timeoutMs} ms.`)
   try {
-    await Promise.race([(async () => test())(), late.promise])
+    await within(nodeClock, timeoutMs, (async () => test())(), timedOut)
     return null
   } catch (error) {
     return { error }
-  } finally {
-    timer.cancel()
   }
 }

@@ -13,7 +13,7 @@ import {
 } from '../../wire/record-batch.ts'
 import { type KafkaRecord, readRecords } from '../../wire/records.ts'
 import type { Place } from '../partition-offsets.ts'
-import { retrying, type Waiting } from '../promotion.ts'
+import { retryStep, type Waiting } from '../promotion.ts'
 import { LinkError } from '../remote-cluster.ts'
 import { type Bounds, type Side, Unreadable } from './side.ts'
 
@@ -67,7 +67,7 @@ export class LogReader {
   async peek(): Promise<Entry | undefined> {
     while (this.#entries.length === 0 && this.#from < this.to) {
       let attempts = 0
-      await retrying(this.#reading, async () => {
+      await retryStep(this.#reading, async () => {
         if (attempts++ > 0) await this.#side.refresh()
         await this.#fetch()
       })

@@ -7,7 +7,7 @@ import { isNeverLinked } from '../../config/topic-names.ts'
 import { sleep } from '../../io/clock.ts'
 import type { LinkStatus } from '../../services/links/messages.ts'
 import { nameOf, type Place } from '../partition-offsets.ts'
-import { PromotionError, retrying } from '../promotion.ts'
+import { PromotionError, retryStep } from '../promotion.ts'
 import { errorText, messageOf } from '../remote-cluster.ts'
 import { describeLinks } from '../target-links.ts'
 import { type Clusters, type Configs, compareConfigs } from './configs.ts'
@@ -74,7 +74,7 @@ export class Verification {
   async #links(): Promise<ReadonlyMap<string, LinkStatus>> {
     const { clock, target, timeoutMs, hasTopic, onWait } = this.#options
     for (const untilMs = clock.monotonicMs() + Math.min(timeoutMs, discoveryMsMax); ; await sleep(clock, roundMs)) {
-      const all = await retrying(this.#options, () => this.#refresh().then(() => describeLinks(target, null)))
+      const all = await retryStep(this.#options, () => this.#refresh().then(() => describeLinks(target, null)))
       const links = new Map(all.map(link => [link.name, link]))
       const [late] = [...this.#source.topics].find(([name, { isInternal, partitions }]) => {
         if (isInternal || isNeverLinked(name) || !hasTopic(name)) return false

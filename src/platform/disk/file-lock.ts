@@ -15,7 +15,7 @@ import { access, constants, rm } from 'node:fs/promises'
 import { toNamespacedPath } from 'node:path'
 import type { DatabaseSync } from 'node:sqlite'
 import { systemCode, TidelogError } from '../../base/errors.ts'
-import { monotonicMs, pause } from '../real-time.ts'
+import { monotonicMs, realPause } from '../real-time.ts'
 
 export interface FileLock {
   /** Returns a descriptor of the lock file, which stays open until `release`. */
@@ -60,7 +60,7 @@ export async function tryLockFile(path: string): Promise<LockAttempt> {
 
 /** Tries to lock the file, and retries for at most `waitMs` while the lock is taken. */
 export async function awaitLockFile(path: string, waitMs: number): Promise<LockAttempt> {
-  for (const untilMs = monotonicMs() + waitMs; ; await pause(retryMs)) {
+  for (const untilMs = monotonicMs() + waitMs; ; await realPause(retryMs)) {
     const attempt = tryLock(path)
     if (attempt !== 'taken' || monotonicMs() >= untilMs) return attempt
   }

@@ -5,7 +5,7 @@
  */
 import { lstatSync } from 'node:fs'
 import * as fs from 'node:fs/promises'
-import { pause } from '../real-time.ts'
+import { realPause } from '../real-time.ts'
 
 /** The pauses between attempts, about ten seconds in all. */
 const pausesMs = Array.from({ length: 106 }, (_, attempt) => Math.min(2 ** attempt, 100))
@@ -27,7 +27,7 @@ export async function syncFile(path: string): Promise<void> {
 }
 
 /** Repeats `call` while its file seems to be held, and rejects with the last error. */
-export async function whileHeld<T>(call: () => Promise<T>, wait = pause): Promise<T> {
+export async function whileHeld<T>(call: () => Promise<T>, wait = realPause): Promise<T> {
   for (const ms of pausesMs) {
     try {
       return await call()

@@ -9,7 +9,7 @@
 
 import * as fs from 'node:fs'
 import { openFilesLimit } from '../open-files.ts'
-import { pause } from '../real-time.ts'
+import { realPause } from '../real-time.ts'
 
 /**
  * The bytes freed per truncation step. A drive discards 1 MiB within a millisecond, and all other I/O waits that long.
@@ -108,7 +108,7 @@ function goOn(): void {
   isUnderWay = file !== undefined
   if (file === undefined) return
   const pace = file.isUrgent === true ? hurried : removalPace(bytesLeft)
-  const rest = () => void pause(file.isWaitedFor() ? pace.restMs : 0).then(goOn)
+  const rest = () => void realPause(file.isWaitedFor() ? pace.restMs : 0).then(goOn)
   // Closing the file frees the remainder.
   const end = () => {
     line.shift()

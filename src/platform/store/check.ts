@@ -25,7 +25,7 @@ import {
 import { removeSoonAfterPut, whyNotAtomic } from '../../objects/journal/only-new.ts'
 import { type Sleep, withFewRetries } from '../../objects/retry.ts'
 import { nodeClock } from '../clock.ts'
-import { pause as realPause } from '../real-time.ts'
+import { realPause } from '../real-time.ts'
 
 export type StoreCheckName = 'reads back' | 'checks sums' | 'short ends' | 'only new' | 'deletes' | 'no versions'
 

@@ -5,8 +5,10 @@
  * The broker cannot observe the progress of bytes in a socket's send buffer, or within one file system call. For such
  * bytes the timeout is extended as if they moved at 9 KB/s.
  */
+
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
+import { within } from '../../io/waits.ts'
 
 export interface TimeLimits {
   readonly baseMs: number
@@ -61,7 +63,7 @@ export class InactivityTimer {
  * Returns the result of `work`, or rejects with `STORE_UNKNOWN` on a timeout. The work is not cancelled: it continues,
  * and its outcome is ignored.
  */
-export async function withinTime<T>(
+export function withinTime<T>(
   clock: Clock,
   limits: TimeLimits,
   bytes: number,
@@ -69,13 +71,6 @@ export async function withinTime<T>(
   work: Promise<T>,
 ): Promise<T> {
   const limitMs = limitMsOf(limits, bytes)
-  const { promise, reject } = Promise.withResolvers<never>()
-  const timer = clock.setTimer(limitMs, () =>
-    reject(new TidelogError('STORE_UNKNOWN', `the store did not respond within ${limitMs} ms, ${doing}`)),
-  )
-  try {
-    return await Promise.race([work, promise])
-  } finally {
-    timer.cancel()
-  }
+  const timedOut = () => new TidelogError('STORE_UNKNOWN', `the store did not respond within ${limitMs} ms, ${doing}`)
+  return within(clock, limitMs, work, timedOut)
 }

@@ -6,8 +6,8 @@
 
 import type { AssembledBroker } from '../../assembly/broker.ts'
 import { peerConnection } from '../../broker/request/context.ts'
-import { within } from '../../engine/api/deadline.ts'
 import { Turns } from '../../io/turns.ts'
+import { within } from '../../io/waits.ts'
 import { queuesOf } from '../../services/queues/service.ts'
 import { labelText } from './metric.ts'
 import type { QueueSnapshot } from './snapshot-types.ts'

@@ -4,11 +4,11 @@
  * coordinator is up and still reserves the record.
  */
 import type { NodeId } from '../../base/ids.ts'
-import { within } from '../../engine/api/deadline.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
+import { within } from '../../io/waits.ts'
 import { coordinatorMoved, kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { outcomeKinds, settleApi, type TakeKind, type Taken, takeApi, wantedKinds } from './take-messages.ts'

@@ -9,10 +9,10 @@
 import type { Offset } from '../../base/ids.ts'
 import { peekRope } from '../../base/rope.ts'
 import type { LinkState } from '../../config/topic-link.ts'
-import { within } from '../../engine/api/deadline.ts'
 import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
 import { markerBatch } from '../../engine/partition/transactions.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
+import { within } from '../../io/waits.ts'
 import { endOf } from '../../log/segments/scan.ts'
 import {
   batchHeaderBytes,

@@ -4,9 +4,9 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { isInternalGroup } from '../../coordinator/groups/model/internal-groups.ts'
-import { within } from '../../engine/api/deadline.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
+import { within } from '../../io/waits.ts'
 import type { TakeKind, Taken } from '../gateway/take-messages.ts'
 import { type CursorDeps, type Entry, PartitionCursor, type UncommittedPosition } from './partition-cursor.ts'
 

@@ -1,9 +1,9 @@
 /** The text cursors of all groups and topics in use. At the size limit, the least recently used ones are evicted. */
 import type { TopicId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
-import { within } from '../../engine/api/deadline.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
+import { within } from '../../io/waits.ts'
 import { TopicCursor } from './cursor.ts'
 import type { CursorGateway, CursorTakeover, UncommittedPosition } from './partition-cursor.ts'
 import { ReadAheadBudget } from './read-ahead.ts'

@@ -1,13 +1,13 @@
 /** What `ping()` and the calls of the administration share: a deadline, a signal and retries. */
 import { TidelogError } from '../../../base/errors.ts'
 import type { Clock } from '../../../io/clock.ts'
-import type { Retries } from '../../../wire/routing.ts'
+import type { Retries } from '../../../io/waits.ts'
 import { checkOptions, durationMs } from '../../shared/arguments.ts'
 import type { CallOptions } from '../api/admin-types.ts'
 import { type Cluster, ConnectionPool } from '../connections/cluster.ts'
 import { checkSignal } from '../core/arguments.ts'
-import { isPassing, type Reporter, retrying } from '../core/failures.ts'
-import { pause, within } from '../core/waits.ts'
+import { isPassing, type Reporter, retryPassing } from '../core/failures.ts'
+import { pause, withDeadline } from '../core/waits.ts'
 
 export interface AdminDeps {
   readonly cluster: Cluster
@@ -54,11 +54,11 @@ export async function runCall<T>(
   const pool = new ConnectionPool(cluster)
   const release = host.keepAlive()
   try {
-    return await within(host.clock, timeoutMs, given === undefined ? [closed] : [closed, given], signal =>
+    return await withDeadline(host.clock, timeoutMs, given === undefined ? [closed] : [closed, given], signal =>
       work({
         signal,
         pool,
-        retrying: attempt => retrying(reporter, signal, attempt),
+        retrying: attempt => retryPassing(reporter, signal, attempt),
         settling: (attempt, isFinal) => settling(host.clock, signal, attempt, isFinal),
       }),
     )

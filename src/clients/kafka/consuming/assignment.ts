@@ -3,9 +3,9 @@ import { onAbort } from '../../../base/on-abort.ts'
 import { KafkaError } from '../api/errors.ts'
 import type { PartitionStatus, Position, TopicPartition } from '../api/types.ts'
 import { type Cluster, isNewTopic, type TopicMetadata } from '../connections/cluster.ts'
-import { isPassing, retrying } from '../core/failures.ts'
+import { isPassing, retryPassing } from '../core/failures.ts'
 import type { TopicFormat } from '../core/topic-format.ts'
-import { pause, unlessAborted, within } from '../core/waits.ts'
+import { pause, unlessAborted, withDeadline } from '../core/waits.ts'
 import type { Generation } from '../groups/generation.ts'
 import { committedOffsets } from '../groups/offsets.ts'
 import { Cursor, type EpochOffset, type Problem } from '../reading/cursor.ts'
@@ -104,7 +104,7 @@ export class Assignment {
   async add(partitions: readonly TopicPartition[]): Promise<PartitionWork[]> {
     const { reporter, fetcher, formatOf, settings, ending } = this.#deps
     if (partitions.length === 0) return []
-    const loaded = await retrying(reporter, ending, () => this.#load(partitions))
+    const loaded = await retryPassing(reporter, ending, () => this.#load(partitions))
     return loaded.map(({ topic, partition, source, offset }) => {
       const cursor = new Cursor(reporter, topic, partition, offset ?? 'earliest')
       const work = new PartitionWork(cursor, formatOf(topic), settings, () => fetcher.take(cursor))
@@ -170,9 +170,9 @@ export class Assignment {
       await pause(clock, seekMs.step, signal)
     // A commit may have only the topic's name, and a partition with a full buffer has no fetch that would notice a new one.
     const refreshing = this.hasUncommitted ? this.#deps.fetcher.refresh() : null
-    await within(clock, refreshMsMax, [signal], limit => unlessAborted(refreshing, limit)).catch(() => {})
+    await withDeadline(clock, refreshMsMax, [signal], limit => unlessAborted(refreshing, limit)).catch(() => {})
     await unlessAborted(this.#schedule.running, signal)
-    await retrying(this.#deps.reporter, signal, () =>
+    await retryPassing(this.#deps.reporter, signal, () =>
       // The offsets of a deleted topic are not worth a wait.
       this.#commit().catch(error => (error.code === 'NOT_FOUND' ? undefined : Promise.reject(error))),
     )
@@ -227,7 +227,7 @@ export class Assignment {
     if (this.#isRefreshing) return
     this.#isRefreshing = true
     // The fetcher's own refresh reports an error that does not pass.
-    void retrying(reporter, ending, () => fetcher.refresh())
+    void retryPassing(reporter, ending, () => fetcher.refresh())
       .catch(() => {})
       .finally(() => (this.#isRefreshing = false))
   }

@@ -14,10 +14,10 @@ import { KafkaError } from '../api/errors.ts'
 import type { Consumer, ConsumerStatus, TopicPartition } from '../api/types.ts'
 import { Coordinator } from '../connections/coordinator.ts'
 import { checkedPosition } from '../core/arguments.ts'
-import { isPassing, messageOf, type Reporter, retrying } from '../core/failures.ts'
+import { isPassing, messageOf, type Reporter, retryPassing } from '../core/failures.ts'
 import { LagGauge } from '../core/metrics.ts'
 import { Milestone } from '../core/milestone.ts'
-import { pause, unlessAborted, within } from '../core/waits.ts'
+import { pause, unlessAborted, withDeadline } from '../core/waits.ts'
 import { ClassicMember } from '../groups/classic-member.ts'
 import type { Generation, GroupMember } from '../groups/generation.ts'
 import { HeartbeatMember } from '../groups/heartbeat-member.ts'
@@ -183,7 +183,9 @@ export class GroupConsumer implements Consumer {
     this.#lateHandlers.close()
     this.#lag.detach()
     // If this fails, the group waits for the session to end.
-    await within(this.#clock, leaveMs, [this.#cutOff.signal], signal => this.#member.leave(signal)).catch(() => {})
+    await withDeadline(this.#clock, leaveMs, [this.#cutOff.signal], signal => this.#member.leave(signal)).catch(
+      () => {},
+    )
     this.#coordinator.close()
     this.#isStopped = true
     this.#ready.miss(
@@ -199,14 +201,14 @@ export class GroupConsumer implements Consumer {
   async #commitStarts(signal: AbortSignal, generation?: Generation): Promise<void> {
     const { cluster, reporter, subscription, settings } = this.#deps
     const { isolation } = settings
-    const topics = await retrying(reporter, signal, () => subscription.refresh())
+    const topics = await retryPassing(reporter, signal, () => subscription.refresh())
     const deps = { cluster, reporter, isolation, coordinator: this.#coordinator, topics }
-    this.#needsStarts = !(await retrying(reporter, signal, () => commitStarts(deps, signal, generation)))
+    this.#needsStarts = !(await retryPassing(reporter, signal, () => commitStarts(deps, signal, generation)))
   }
 
   async #serve(generation: Generation): Promise<void> {
     this.#log(`has joined as ${generation.member.memberId}, in generation ${generation.member.generationId}`)
-    await within(this.#clock, forEver, [generation.ending, this.#stopping.signal], async ending => {
+    await withDeadline(this.#clock, forEver, [generation.ending, this.#stopping.signal], async ending => {
       try {
         await this.#follow(generation, ending)
       } catch (error) {
@@ -225,7 +227,8 @@ export class GroupConsumer implements Consumer {
   async #follow(generation: Generation, ending: AbortSignal): Promise<void> {
     // An empty transaction ends the last one, also a predecessor's, whose offsets would keep the group's from being stable.
     const { transactor } = this.#deps
-    if (transactor !== null) await retrying(this.#reporter, ending, () => transactor.run(() => {}, { signal: ending }))
+    if (transactor !== null)
+      await retryPassing(this.#reporter, ending, () => transactor.run(() => {}, { signal: ending }))
     if (this.#needsStarts) await this.#commitStarts(ending, generation)
     const deps = {
       ...this.#deps,
@@ -272,12 +275,14 @@ export class GroupConsumer implements Consumer {
     const { graceMs, group, onRevoked } = this.#deps.settings
     const { lost } = generation
     const works = assignment.except(kept ?? [])
-    await within(this.#clock, graceMs, [lost, this.#graceOver.signal], limit =>
+    await withDeadline(this.#clock, graceMs, [lost, this.#graceOver.signal], limit =>
       assignment.dispatcher.drain(works, limit),
     )
     try {
       if (!lost.aborted)
-        await within(this.#clock, lastCommitMs, [lost, this.#cutOff.signal], signal => assignment.commitLast(signal))
+        await withDeadline(this.#clock, lastCommitMs, [lost, this.#cutOff.signal], signal =>
+          assignment.commitLast(signal),
+        )
     } catch (cause) {
       const message = `The last commit in the group ${group} failed, so some records may be handled again. ${messageOf(cause)}`
       if (!lost.aborted && assignment.hasUncommitted)
@@ -305,7 +310,7 @@ export class GroupConsumer implements Consumer {
     if (this.#deps.settings[name] === undefined) return true
     try {
       if (ending !== undefined) await unlessAborted(running, ending).catch(() => {})
-      await within(this.#clock, graceMs, [this.#cutOff.signal], signal => unlessAborted(running, signal))
+      await withDeadline(this.#clock, graceMs, [this.#cutOff.signal], signal => unlessAborted(running, signal))
       return true
     } catch (cause) {
       this.#reporter.report(new KafkaError('HANDLER_FAILED', `${name} failed: ${messageOf(cause)}`, { cause }))

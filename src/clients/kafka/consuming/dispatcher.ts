@@ -8,7 +8,7 @@ import type { Transaction } from '../api/types.ts'
 import { Bag } from '../core/bag.ts'
 import { messageOf, placeText, type Reporter } from '../core/failures.ts'
 import type { EncodedRecord } from '../core/topic-format.ts'
-import { coalesced, isThenable, pause, sliceMs, within } from '../core/waits.ts'
+import { coalesced, isThenable, pause, sliceMs, withDeadline } from '../core/waits.ts'
 import type { OpenTransaction } from '../transactions/transaction.ts'
 import { type AnyHandler, type CallDeps, RunningAttempt } from './attempt.ts'
 import type { ExactlyOnce } from './exactly-once.ts'
@@ -106,7 +106,7 @@ export class Dispatcher {
       }
       this.dispatch()
     }
-    await within(clock, Number.POSITIVE_INFINITY, [limit, drained.signal], any =>
+    await withDeadline(clock, Number.POSITIVE_INFINITY, [limit, drained.signal], any =>
       pause(clock, Number.POSITIVE_INFINITY, any),
     )
     this.#checkDrained = null

@@ -134,7 +134,7 @@ export class Failures {
 }
 
 /** Repeats `attempt` after passing errors. When the signal aborts, it rejects with the signal's reason. */
-export async function retrying<T>(reporter: Reporter, signal: AbortSignal, attempt: () => Promise<T>): Promise<T> {
+export async function retryPassing<T>(reporter: Reporter, signal: AbortSignal, attempt: () => Promise<T>): Promise<T> {
   const { clock } = reporter.host
   const failures = new Failures(reporter)
   while (!signal.aborted) {

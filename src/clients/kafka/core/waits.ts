@@ -4,11 +4,11 @@ import { onAbort } from '../../../base/on-abort.ts'
 import type { Clock, Timer } from '../../../io/clock.ts'
 import type { Host } from '../api/host.ts'
 
-export { pause, unlessAborted } from '../../../io/abortable.ts'
+export { pause, unlessAborted } from '../../../io/waits.ts'
 export { isThenable, mapInOrder } from '../../shared/maybe-async.ts'
 
 /** Runs `work` with a signal that aborts with any of `signals`, or with `TIMED_OUT` after `ms`. */
-export async function within<T>(
+export async function withDeadline<T>(
   clock: Clock,
   ms: number,
   signals: readonly AbortSignal[],

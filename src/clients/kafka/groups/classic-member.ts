@@ -13,7 +13,7 @@ import { KafkaError } from '../api/errors.ts'
 import type { TopicPartition } from '../api/types.ts'
 import { metadataAgeMsMax } from '../connections/cluster.ts'
 import { byTopic, requests } from '../connections/requests.ts'
-import { isPassing, retrying } from '../core/failures.ts'
+import { isPassing, retryPassing } from '../core/failures.ts'
 import { pause } from '../core/waits.ts'
 import { assign, type Member, protocolNames } from './assignors.ts'
 import { Generation, type GroupMember, type MemberDeps } from './generation.ts'
@@ -53,7 +53,7 @@ export class ClassicMember implements GroupMember {
 
   /** Retries until the member is in the group. */
   join(signal: AbortSignal): Promise<Generation> {
-    return retrying(this.#deps.reporter, signal, async () => {
+    return retryPassing(this.#deps.reporter, signal, async () => {
       const topics = await this.#deps.subscription.refresh()
       // A denial of a topic shows here, even if the member gets none of its partitions.
       const counts = await this.#count(topics)
@@ -75,7 +75,7 @@ export class ClassicMember implements GroupMember {
     const { coordinator, reporter, instanceId } = this.#deps
     if (instanceId !== null || this.#memberId === '') return
     const body = { groupId: coordinator.key, members: [{ memberId: this.#memberId }] }
-    await retrying(reporter, signal, async () => {
+    await retryPassing(reporter, signal, async () => {
       const response = await coordinator.request(requests.leaveGroup, body)
       const hasLeft = response.errorCode === 0 || response.errorCode === kafkaErrors.UNKNOWN_MEMBER_ID
       if (!hasLeft) throw coordinator.errorOf('leave', response)
@@ -151,7 +151,7 @@ export class ClassicMember implements GroupMember {
     for (;;) {
       // The interval counts from the request, because a stall may delay the reading of its response.
       await pause(clock, sentMs + terms.intervalMs - clock.monotonicMs(), generation.over)
-      await retrying(reporter, generation.over, beat)
+      await retryPassing(reporter, generation.over, beat)
     }
   }
 
@@ -192,7 +192,7 @@ export class ClassicMember implements GroupMember {
     const isAssigned = (counts: Counts) => [...counts].every(([topic, count]) => count === before.get(topic))
     for (let counts = before; isAssigned(counts); ) {
       await pause(cluster.host.clock, counts.size < topics.length ? missingTopicMs : metadataAgeMsMax, generation.over)
-      counts = await retrying(reporter, generation.over, () => this.#count(topics))
+      counts = await retryPassing(reporter, generation.over, () => this.#count(topics))
     }
     this.#userData = cluster.host.random.bytes(8)
     generation.end()

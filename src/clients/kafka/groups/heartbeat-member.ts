@@ -9,8 +9,8 @@ import { kafkaErrors } from '../../../wire/kafka-errors.ts'
 import { KafkaError } from '../api/errors.ts'
 import type { TopicPartition } from '../api/types.ts'
 import { requests } from '../connections/requests.ts'
-import { isPassing, retrying } from '../core/failures.ts'
-import { pause, within } from '../core/waits.ts'
+import { isPassing, retryPassing } from '../core/failures.ts'
+import { pause, withDeadline } from '../core/waits.ts'
 import { Generation, type GroupMember, type MemberDeps, type Reassignment } from './generation.ts'
 import type { SessionTerms } from './session.ts'
 
@@ -56,9 +56,9 @@ export class HeartbeatMember implements GroupMember {
   async join(signal: AbortSignal): Promise<Generation> {
     const { reporter, subscription, onFatal } = this.#deps
     if (!this.#isBeating) {
-      await retrying(reporter, signal, () => subscription.refresh())
+      await retryPassing(reporter, signal, () => subscription.refresh())
       // A denial of a topic shows here, before the member takes partitions from others.
-      await retrying(reporter, signal, () => this.#named([]))
+      await retryPassing(reporter, signal, () => this.#named([]))
       Promise.all([this.#beat(), this.#watchTopics()]).catch(error => this.#left.signal.aborted || onFatal(error))
     }
     for (;;) {
@@ -84,7 +84,7 @@ export class HeartbeatMember implements GroupMember {
     if (!this.#isBeating) return
     const memberEpoch = instanceId === null ? epochs.leaving : epochs.leavingStatic
     const body = { groupId: coordinator.key, memberId: this.#self.memberId, memberEpoch, instanceId }
-    await retrying(reporter, signal, async () => {
+    await retryPassing(reporter, signal, async () => {
       const response = await coordinator.request(requests.consumerGroupHeartbeat, body)
       if (![0, kafkaErrors.GROUP_ID_NOT_FOUND, ...unknownMember].includes(response.errorCode))
         throw coordinator.errorOf('leave', response)
@@ -94,7 +94,7 @@ export class HeartbeatMember implements GroupMember {
   async #assignmentAfter(known: Share | null, signal: AbortSignal): Promise<Reassignment> {
     while (!signal.aborted && (this.#target === null || this.#target === known))
       await this.#nextChange(Number.POSITIVE_INFINITY, signal)
-    return retrying(this.#deps.reporter, signal, async () => {
+    return retryPassing(this.#deps.reporter, signal, async () => {
       const target = this.#target ?? []
       return { partitions: await this.#named(target), confirm: () => this.#confirm(target) }
     })
@@ -133,7 +133,7 @@ export class HeartbeatMember implements GroupMember {
     const left = this.#left.signal
     this.#isBeating = true
     for (;;) {
-      await retrying(reporter, left, () => this.#beatOnce())
+      await retryPassing(reporter, left, () => this.#beatOnce())
       // The interval counts from the request, because a stall may delay the reading of its response.
       const leftMs = () => this.#heardMs + this.#intervalMs - cluster.host.clock.monotonicMs()
       while (leftMs() > 0 && !this.#isDue && !left.aborted) await this.#nextChange(leftMs(), left)
@@ -208,7 +208,7 @@ export class HeartbeatMember implements GroupMember {
 
   #nextChange(ms: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#deps.cluster.host
-    return within(clock, Number.POSITIVE_INFINITY, [signal, this.#change.signal], any => pause(clock, ms, any))
+    return withDeadline(clock, Number.POSITIVE_INFINITY, [signal, this.#change.signal], any => pause(clock, ms, any))
   }
 
   #notify(): void {

@@ -3,7 +3,7 @@
  * under both protocols, because a coordinator's patterns have another syntax than JavaScript's.
  */
 import { type Cluster, metadataAgeMsMax } from '../connections/cluster.ts'
-import { type Reporter, retrying } from '../core/failures.ts'
+import { type Reporter, retryPassing } from '../core/failures.ts'
 import { pause } from '../core/waits.ts'
 
 /** A list of all topics is costly in a large cluster, so it is asked for less often there. */
@@ -52,7 +52,7 @@ export class Subscription {
     while (this.topics === known) {
       const waitMs = Math.min(Math.max(this.#listed * listingMs.perTopic, listingMs.min), metadataAgeMsMax)
       await pause(reporter.host.clock, this.#patterns.length === 0 ? Number.POSITIVE_INFINITY : waitMs, signal)
-      await retrying(reporter, signal, () => this.refresh())
+      await retryPassing(reporter, signal, () => this.refresh())
     }
   }
 }

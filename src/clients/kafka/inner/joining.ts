@@ -2,13 +2,13 @@
 import type { Cluster } from '../connections/cluster.ts'
 import { Coordinator } from '../connections/coordinator.ts'
 import type { Reporter } from '../core/failures.ts'
-import { within } from '../core/waits.ts'
+import { withDeadline } from '../core/waits.ts'
 import { ClassicMember } from '../groups/classic-member.ts'
 import type { Generation } from '../groups/generation.ts'
 import { Subscription } from '../groups/subscription.ts'
 
 export { isNewTopic } from '../connections/cluster.ts'
-export { type Reporter, retrying } from '../core/failures.ts'
+export { type Reporter, retryPassing } from '../core/failures.ts'
 export { unlessAborted } from '../core/waits.ts'
 export type { Generation } from '../groups/generation.ts'
 export { committedOffsets } from '../groups/offsets.ts'
@@ -42,7 +42,7 @@ export function toolMember(
     async leave(timeoutMs) {
       // The coordinator may hold back its response to a join for a long time.
       coordinator.interrupt()
-      await within(cluster.host.clock, timeoutMs, [], limit => member.leave(limit)).catch(() => {})
+      await withDeadline(cluster.host.clock, timeoutMs, [], limit => member.leave(limit)).catch(() => {})
       coordinator.close()
     },
   }

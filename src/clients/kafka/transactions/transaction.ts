@@ -5,7 +5,7 @@ import type { KafkaError } from '../api/errors.ts'
 import type { TopicPartition } from '../api/types.ts'
 import type { Coordinator } from '../connections/coordinator.ts'
 import { byTopic, indexed, requests } from '../connections/requests.ts'
-import { type Reporter, retrying } from '../core/failures.ts'
+import { type Reporter, retryPassing } from '../core/failures.ts'
 import { coalesced } from '../core/waits.ts'
 import { type Commit, type Committer, commitOffsets, type TransactionalProducer } from '../groups/offsets.ts'
 import type { Producer } from '../producing/producer.ts'
@@ -190,7 +190,7 @@ export class OpenTransaction {
   }
 
   #retrying(attempt: () => Promise<void>): Promise<void> {
-    return retrying(this.#reporter, this.signal, () => {
+    return retryPassing(this.#reporter, this.signal, () => {
       this.hasBegun = true
       return attemptIn(this.#epoch, attempt)
     })

@@ -12,8 +12,8 @@ import { KafkaError, TransactionError } from '../api/errors.ts'
 import type { Cluster } from '../connections/cluster.ts'
 import { Coordinator } from '../connections/coordinator.ts'
 import { requests } from '../connections/requests.ts'
-import { closedError, isPassing, messageOf, type Reporter, retrying } from '../core/failures.ts'
-import { unlessAborted, within } from '../core/waits.ts'
+import { closedError, isPassing, messageOf, type Reporter, retryPassing } from '../core/failures.ts'
+import { unlessAborted, withDeadline } from '../core/waits.ts'
 import { Producer } from '../producing/producer.ts'
 import { type Fault, faultOf } from './faults.ts'
 import { attemptIn, type Epoch, OpenTransaction } from './transaction.ts'
@@ -82,7 +82,7 @@ export class Transactor {
     }
     if (this.#turns.push(turn.resolve) === 1) turn.resolve()
     try {
-      const epoch = await within(host.clock, settings.timeoutMs, signals, async limit => {
+      const epoch = await withDeadline(host.clock, settings.timeoutMs, signals, async limit => {
         await unlessAborted(turn.promise, limit)
         return this.#prepare(limit)
       }).catch(cause => Promise.reject(failure(this.#errorOf('aborted', 'The transaction could not begin.', cause))))
@@ -138,7 +138,7 @@ export class Transactor {
     const former = this.#epoch
     former?.producer.close()
     if (former !== null) former.isSpent = true
-    const { producerId, producerEpoch } = await retrying(this.#reporter, this.#closed.signal, async () => {
+    const { producerId, producerEpoch } = await retryPassing(this.#reporter, this.#closed.signal, async () => {
       const body = { transactionalId, transactionTimeoutMs, ...former?.identity }
       const response = await this.#coordinator.request(requests.initTransactions, body)
       if (response.errorCode === 0 && response.producerId >= 0 && response.producerEpoch >= 0) return response
@@ -164,7 +164,7 @@ export class Transactor {
     signals: readonly AbortSignal[],
   ): Promise<T> {
     const { host, settings } = this.#cluster
-    return within(host.clock, openMsMax(settings), signals, async limit => {
+    return withDeadline(host.clock, openMsMax(settings), signals, async limit => {
       const interrupt = () => {
         const overdue = `${messageOf(limit.reason)} ${overdueAdvice}`
         open.isOverdue = !signals.some(one => one.aborted)
@@ -189,7 +189,7 @@ export class Transactor {
     if (!open.hasBegun) return
     this.#background = this.#end(epoch, false)
     const { clock } = this.#cluster.host
-    await within(clock, abortWaitMs, [], limit => unlessAborted(this.#background, limit)).catch(() => {})
+    await withDeadline(clock, abortWaitMs, [], limit => unlessAborted(this.#background, limit)).catch(() => {})
   }
 
   /** Null if the transaction has committed. */
@@ -198,7 +198,7 @@ export class Transactor {
     const ending = this.#end(epoch, true)
     this.#background = ending
     const unknown = 'The transaction may or may not commit.'
-    const end = await within(host.clock, settings.timeoutMs, [], limit => unlessAborted(ending, limit)).catch(
+    const end = await withDeadline(host.clock, settings.timeoutMs, [], limit => unlessAborted(ending, limit)).catch(
       cause => ({ cause, wasRepeated: true }),
     )
     if (end.cause === null) return null
@@ -223,14 +223,14 @@ export class Transactor {
         throw error
       })
     try {
-      await retrying(this.#reporter, this.#closed.signal, attempt)
+      await retryPassing(this.#reporter, this.#closed.signal, attempt)
       return { cause: null, wasRepeated }
     } catch (cause) {
       this.#noteFence(cause)
       wasRepeated ||= this.#closed.signal.aborted
       // A refused commit may leave the transaction open, and a request for an epoch would then fence this producer.
       if (committed && this.#fenced === null)
-        await retrying(this.#reporter, this.#closed.signal, () => send(false)).catch(() => {})
+        await retryPassing(this.#reporter, this.#closed.signal, () => send(false)).catch(() => {})
       return { cause, wasRepeated }
     }
   }

@@ -17,8 +17,8 @@
  */
 
 import type { TopicId } from '../../../base/ids.ts'
-import type { Moment } from '../../../engine/api/deadline.ts'
 import type { GroupNews } from '../../../engine/api/events.ts'
+import type { Moment } from '../../../engine/api/moment.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { ProducerIdentity } from '../../state/state-log-deps.ts'
 import type { GroupRecord } from '../model/group-record.ts'

@@ -4,7 +4,7 @@
  */
 import type { TopicId } from '../../../base/ids.ts'
 import type { ConsumerAssignorName, ConsumerGroupConfig } from '../../../config/group-configs.ts'
-import type { Moment } from '../../../engine/api/deadline.ts'
+import type { Moment } from '../../../engine/api/moment.ts'
 import { encodeConsumerAssignment } from '../../../wire/groups/consumer-protocol.ts'
 import type { Assignor } from '../assignors/assignor.ts'
 import { rangeAssignor } from '../assignors/range.ts'

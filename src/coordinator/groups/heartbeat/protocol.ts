@@ -2,7 +2,7 @@
  * The interface between the shared core (`group.ts`) and each of consumer, share and streams groups. `D` holds a kind's
  * data about a member other than its ids, epochs and assignments, mainly its subscription.
  */
-import type { Moment } from '../../../engine/api/deadline.ts'
+import type { Moment } from '../../../engine/api/moment.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import type { ClassicMembers, Membership } from '../model/membership.ts'
 import type { DescribedGroup, OffsetToCommit } from '../model/requests.ts'

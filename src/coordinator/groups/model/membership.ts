@@ -10,8 +10,8 @@
  */
 import type { Offset, TopicId } from '../../../base/ids.ts'
 import type { BrokerConfigs } from '../../../config/configs.ts'
-import type { Moment } from '../../../engine/api/deadline.ts'
 import type { GroupNews } from '../../../engine/api/events.ts'
+import type { Moment } from '../../../engine/api/moment.ts'
 import type { Storage } from '../../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../../wire/kafka-errors.ts'
 import type { KindRecord } from './group-record.ts'

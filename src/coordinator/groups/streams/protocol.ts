@@ -5,7 +5,7 @@
  */
 import { crc32c } from '../../../base/crc32c.ts'
 import type { StreamsGroupConfig } from '../../../config/group-configs.ts'
-import type { Moment } from '../../../engine/api/deadline.ts'
+import type { Moment } from '../../../engine/api/moment.ts'
 import { encodeConsumerAssignment } from '../../../wire/groups/consumer-protocol.ts'
 import { type Assignment, assignmentOf } from '../heartbeat/assignment.ts'
 import { HeartbeatGroup } from '../heartbeat/group.ts'
