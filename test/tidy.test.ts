@@ -42,11 +42,13 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   nestjs: ['base', 'platform', 'clients'],
   embed: [...pure, 'platform', 'server', 'clients'],
   cli: [...pure, 'formats', 'platform', 'server', 'clients', 'embed'],
-  // It runs in the browser, and shares only the types of responses with the broker.
+  // It runs in the browser, and shares only the types of responses and `sharedWithConsole` with the broker.
   console: [],
   // It lies beside src/.
   sim: [...pure, 'clients'],
 }
+
+const sharedWithConsole = 'src/base/byte-order-mark.ts'
 
 /**
  * Modules whose folders have a fixed order: a folder imports only from those before it. `.` stands for the files at the top
@@ -192,7 +194,7 @@ describe('the code base', () => {
       const target = targetOf(source, entry)
       if (from === null || target === null) return null
       const to = moduleOf(target)
-      if (to === from || (from === 'console' && entry.isTypeOnly)) return null
+      if (to === from || (from === 'console' && (entry.isTypeOnly || target === sharedWithConsole))) return null
       if (from === 'nestjs' && clientEntryPoints.includes(target)) return null
       if (to !== null && modules[from]?.includes(to)) return null
       return `${from} imports ${target}; it may import from ${modules[from]?.join(', ') || 'nothing'}`

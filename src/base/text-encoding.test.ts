@@ -16,9 +16,7 @@ describe('the streaming text decoder', () => {
   const saved: Readonly<Record<string, Buffer>> = {
     'UTF-8': Buffer.from(text),
     'UTF-8 with a byte-order mark': Buffer.from(`\ufeff${text}`),
-    'UTF-16LE': Buffer.from(text, 'utf16le'),
     'UTF-16LE with a byte-order mark': Buffer.from(`\ufeff${text}`, 'utf16le'),
-    'UTF-16BE': swapped(Buffer.from(text, 'utf16le')),
     'UTF-16BE with a byte-order mark': swapped(Buffer.from(`\ufeff${text}`, 'utf16le')),
   }
   for (const [name, bytes] of Object.entries(saved)) {
@@ -36,10 +34,12 @@ describe('the streaming text decoder', () => {
     assert.equal(new Utf8Decoder().push(Buffer.from('a\n')).toString(), 'a\n')
   })
 
-  it('passes bytes of other encodings through unchanged', () => {
-    const latin1 = Buffer.from('Zo\xeb\n', 'latin1')
-    const decoder = new Utf8Decoder()
-    assert.deepEqual(Buffer.concat([decoder.push(latin1), decoder.end()]), latin1)
+  it('passes bytes without a mark through unchanged, also if they look like UTF-16', () => {
+    const little = Buffer.from(text, 'utf16le')
+    for (const bytes of [Buffer.from('Zo\xeb\n', 'latin1'), little, swapped(little)]) {
+      const decoder = new Utf8Decoder()
+      assert.deepEqual(Buffer.concat([decoder.push(bytes), decoder.end()]), bytes)
+    }
   })
 
   it('throws for invalid UTF-16 after a UTF-16 byte-order mark', () => {

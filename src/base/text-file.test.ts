@@ -12,8 +12,6 @@ describe('a text file is decoded', () => {
     'in UTF-8 with a byte-order mark': Buffer.from(`\ufeff${text}`),
     'in UTF-16LE with a byte-order mark': Buffer.concat([Buffer.from([0xff, 0xfe]), little]),
     'in UTF-16BE with a byte-order mark': Buffer.concat([Buffer.from([0xfe, 0xff]), big]),
-    'in UTF-16LE without a byte-order mark': little,
-    'in UTF-16BE without a byte-order mark': big,
   }
   for (const [name, bytes] of Object.entries(files)) it(name, () => assert.equal(decodeText(bytes), text))
 
@@ -22,6 +20,11 @@ describe('a text file is decoded', () => {
 
 it('bytes in an unsupported encoding are decoded as a placeholder character', () => {
   assert.equal(decodeText(Buffer.from('Zoë', 'latin1')), `Zo${unreadable}`)
+})
+
+it('UTF-16 without a byte-order mark and UTF-32 are refused with the cause', () => {
+  for (const bytes of [little, big, Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0])])
+    assert.throws(() => decodeText(bytes, 'a.txt'), /a\.txt has zero bytes.* without a byte-order mark; save it as UTF-8/)
 })
 
 it('lines are split at LF, CRLF and CR', () => {

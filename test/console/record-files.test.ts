@@ -26,7 +26,8 @@ test('an uploaded file gives the same records with any line endings, byte order 
         windows,
         `${windows}\x1a`,
       ],
-      ...[windows, text].flatMap(one => [Buffer.from(one, 'utf16le'), Buffer.from(one, 'utf16le').swap16()]),
+      Buffer.from(windows, 'utf16le'),
+      Buffer.from(windows, 'utf16le').swap16(),
     ]
     for (const content of saved) assert.deepEqual(read(content), clean)
   }
@@ -62,6 +63,8 @@ test('an invalid uploaded file gives no records, and a message that names the ca
     [Buffer.from('a\nGrüße', 'latin1'), /^Line 2 is not UTF-8/],
     [Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]), /UTF-32/],
     [Buffer.from([0xff, 0xfe, 0x61, 0, 0x61]), /not valid UTF-16/],
+    [Buffer.from('Grüße', 'utf16le'), /UTF-16 without a byte order mark/],
+    [Buffer.from('Grüße', 'utf16le').swap16(), /UTF-16 without a byte order mark/],
     ['PK\x03\x04\x14\0', /^Line 1 has a zero byte/],
     ['\ufefftopic,partition,offset,timestamp\r\n', /CSV export/],
     [`${good}\n${good.slice(0, -5)}`, /^Line 2 is not JSON/],

@@ -37,7 +37,7 @@ let known: ClientSecurity | null = null
 /** Reads the file on first use and only once, because it may be a pipe. Returns null if no file is given. */
 export function givenFile(): typeof read {
   const path = given ?? process.env['TIDELOG_CLIENT_CONFIG']
-  if (path) read ??= { path, text: decodeText(readBytes(path)) }
+  if (path) read ??= { path, text: decodeText(readBytes(path), path) }
   return read
 }
 
@@ -76,7 +76,7 @@ export function readClientFile(path: string): {
   readonly security: ClientSecurity
   readonly brokers: string | undefined
 } {
-  const text = decodeText(readBytes(path))
+  const text = decodeText(readBytes(path), path)
   return { security: securityIn(path, text), brokers: bootstrapServersIn(path, text) }
 }
 

@@ -73,7 +73,7 @@ function pemAt(file: ClientFile, name: string, location: string, part: Part): st
   const path = pathIn(file, location)
   const bytes = readBytes(path)
   const format = formatOf(bytes)
-  if (format === null) return decodeText(bytes)
+  if (format === null) return decodeText(bytes, path)
   const converted = part === 'ca' ? 'ca.pem' : name === 'ssl.key.location' ? 'client.key' : 'client.pem'
   const what = format === 'DER' ? 'in DER' : `a ${format} store`
   throw file.wrong(

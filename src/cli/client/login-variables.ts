@@ -29,7 +29,7 @@ export function securityOfVariables(environment: NodeJS.ProcessEnv) {
 }
 
 function authoritiesAt(path: string, variable: string) {
-  const pem = decodeText(readBytes(path))
+  const pem = decodeText(readBytes(path), path)
   if (pem.includes('CERTIFICATE-----')) return trustAnchors(pem)
   throw new CliError(exitCodes.usage, `${variable}: ${path} contains no certificate in PEM`)
 }

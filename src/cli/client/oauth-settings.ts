@@ -44,7 +44,7 @@ function sourceIn(file: ClientFile, jaas: ReadonlyMap<string, string>): TokenSou
   const url = URL.parse(location)
   if (url?.protocol === 'file:' && url.host === '') {
     const path = /^file:\//i.test(location) ? fileURLToPath(url) : pathIn(file, location.slice('file:'.length))
-    return { name: path, read: async () => decodeText(readBytes(path)) }
+    return { name: path, read: async () => decodeText(readBytes(path), path) }
   }
   if (url === null || !/^https?:$/.test(url.protocol))
     throw wrong(`OAUTHBEARER needs ${urlSetting}=https://… or file:PATH, or ${commandSetting}`)

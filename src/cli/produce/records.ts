@@ -1,6 +1,7 @@
 /** Turns the input of `tidelog produce` into records. The records before a bad line are yielded before it fails. */
 import { isUtf8 } from 'node:buffer'
 import { asError, exitCodes } from '../../base/errors.ts'
+import { hasZeros } from '../../base/text-file.ts'
 import { unescaped } from '../consume/format.ts'
 import { CliError } from '../terminal/failure.ts'
 import type { Line } from '../terminal/lines.ts'
@@ -76,11 +77,10 @@ function textReader(flags: InputFlags): (line: Line) => Unplaced | null {
   const key = flags.key === undefined ? null : Buffer.from(flags.key)
   const { header: headers = [], tombstones = false } = flags
   return line => {
-    if (!isTold && !isUtf8(line.bytes)) {
+    if (!isTold && (isFirstWithZeros(line) || !isUtf8(line.bytes))) {
       isTold = true
-      note(
-        `line ${line.number} of ${line.source} is not UTF-8; such lines are sent byte for byte (--raw if that is meant)`,
-      )
+      const cause = isFirstWithZeros(line) ? hasZeros : 'is not UTF-8'
+      note(`line ${line.number} of ${line.source} ${cause}; such lines are sent byte for byte (--raw if that is meant)`)
     }
     const skipsBlanks = separator === null ? flags.schema !== undefined && !tombstones : !line.bytes.includes(separator)
     if (skipsBlanks && isBlank(line)) return null
@@ -97,6 +97,7 @@ function ofJson(
 ): Unplaced | null {
   if (isBlank(line)) return null
   try {
+    if (isFirstWithZeros(line)) throw new Error(`it ${hasZeros}`)
     if (!isUtf8(line.bytes)) throw new Error('it is not UTF-8')
     const json = JSON.parse(line.bytes.toString())
     const { timestampMs, headers, ...parts } = recordOfJson(json)
@@ -150,3 +151,5 @@ export function* repeated({
     yield Array.from({ length: Math.min(repeatedAtOnce, count - from + 1) }, (_, i) => recordOf(from + i))
   }
 }
+
+const isFirstWithZeros = ({ number, bytes }: Line) => number === 1 && bytes.includes(0)

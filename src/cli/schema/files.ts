@@ -18,7 +18,7 @@ export async function readText(path: string): Promise<string> {
   const bytes = await (path === '-' ? buffer(process.stdin) : readFile(path)).catch(error => {
     throw readFailure(error, path)
   })
-  const text = splitLines(decodeText(bytes)).join('\n')
+  const text = splitLines(decodeText(bytes, path)).join('\n')
   if (text.includes(unreadable)) throw new CliError(exitCodes.usage, `${path} is not UTF-8 text; save it as UTF-8`)
   if (text.trim() === '') throw new CliError(exitCodes.usage, `${path} is empty`)
   return text

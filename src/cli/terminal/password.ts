@@ -6,8 +6,8 @@ import { readFile } from 'node:fs/promises'
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
-import { exitCodes, systemCode } from '../../base/errors.ts'
-import { decodeText, splitLines, unreadable } from '../../base/text-file.ts'
+import { exitCodes } from '../../base/errors.ts'
+import { decodeText, readFailureOf, splitLines, unreadable } from '../../base/text-file.ts'
 import { CliError } from './failure.ts'
 
 export async function readPassword(user: string, file: string | undefined): Promise<string> {
@@ -24,7 +24,7 @@ async function firstLineOf(place: string, reading: Promise<Buffer>): Promise<str
   } catch (error) {
     throw new CliError(
       exitCodes.notFound,
-      `the password cannot be read from ${place} (${systemCode(error) ?? 'unknown error'})`,
+      `the password cannot be read from ${place} (${readFailureOf(error)})`,
     )
   }
 }

@@ -2,6 +2,7 @@
  * Turns a file into records to produce. The whole file is validated before any record is sent. The records are the same
  * however an editor saved the text (byte order mark, CR LF, UTF-16).
  */
+import { encodingOf } from '../../base/byte-order-mark.ts'
 import type { JsonBytes } from '../../wire/json-bytes.ts'
 import { isJson } from './json.ts'
 
@@ -67,29 +68,18 @@ function wholeRecord(bytes: Uint8Array): FileRecord {
 const saveAsUtf8 = 'Save it as UTF-8, or produce the whole file as one value.'
 
 function textOf(bytes: Uint8Array): string {
-  const head = String.fromCharCode(...bytes.subarray(0, 4))
-  if (/^(?:\xff\xfe\0\0|\0\0\xfe\xff)/.test(head)) throw new RecordFileError(`The file is UTF-32. ${saveAsUtf8}`)
-  // Without a byte order mark, UTF-16 is recognized by a zero byte in each of the first characters.
-  const isLittle = /^(?:\xff\xfe|[^\0]\0[^\0]\0|[^\0]\0$)/.test(head)
-  const encoding = isLittle ? 'utf-16le' : /^(?:\xfe\xff|\0[^\0]\0[^\0]|\0[^\0]$)/.test(head) ? 'utf-16be' : 'utf-8'
-  let text: string
+  const encoding = encodingOf(bytes)
+  const lossy = new TextDecoder(encoding).decode(bytes)
+  const failureAt = (character: string, cause: string) =>
+    new RecordFileError(`Line ${lineAt(lossy, lossy.indexOf(character))} ${cause}. ${saveAsUtf8}`)
+  if (lossy.includes('\0'))
+    throw failureAt('\0', 'has a zero byte: the file is binary, UTF-32, or UTF-16 without a byte order mark')
   try {
-    text = new TextDecoder(encoding, { fatal: true }).decode(bytes)
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes)
   } catch {
-    if (encoding !== 'utf-8')
-      throw new RecordFileError(`The file begins as UTF-16, but is not valid UTF-16. ${saveAsUtf8}`)
-    const lossy = new TextDecoder().decode(bytes)
-    const line = lineAt(lossy, lossy.indexOf('\ufffd'))
-    throw new RecordFileError(
-      `Line ${line} is not UTF-8: the file is binary, or has an encoding such as Windows-1252. ${saveAsUtf8}`,
-    )
+    const notUtf8 = 'is not UTF-8: the file is binary, or has an encoding such as Windows-1252'
+    throw failureAt('\ufffd', encoding === 'utf-8' ? notUtf8 : 'is not valid UTF-16')
   }
-  if (text.includes('\0')) {
-    throw new RecordFileError(
-      `Line ${lineAt(text, text.indexOf('\0'))} has a zero byte, so the file is not text. ${saveAsUtf8}`,
-    )
-  }
-  return text
 }
 
 const lineAt = (text: string, index: number) => text.slice(0, index).split(/\r\n|\n|\r/).length

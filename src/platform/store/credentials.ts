@@ -9,6 +9,7 @@
 import { nextBackoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
+import { readFailureOf } from '../../base/text-file.ts'
 import { readText } from '../read-text.ts'
 
 export interface Credentials {
@@ -127,8 +128,9 @@ export function requireVariables<Name extends string>(
  * the `name` of the variable and not the path, which may be the secret itself by mistake.
  */
 export async function readSecretFile(path: string, name: string): Promise<string> {
-  const text = await readText(path).catch(({ code }: NodeJS.ErrnoException) => {
-    throw new Error(`the file in ${name} cannot be read (${code}); it must be the path of a file, not its content`)
+  const text = await readText(path).catch(error => {
+    const hint = error instanceof TidelogError ? '' : '; it must be the path of a file, not its content'
+    throw new Error(`the file in ${name} cannot be read (${readFailureOf(error)})${hint}`)
   })
   return text.trim()
 }

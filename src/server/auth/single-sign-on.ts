@@ -11,6 +11,7 @@ import { decodeJwt } from 'jose'
 import * as openId from 'openid-client'
 import type { SingleSignOnSettings } from '../../config/token-settings.ts'
 import type { Clock } from '../../io/clock.ts'
+import { readFailureOf } from '../../base/text-file.ts'
 import { readText } from '../../platform/read-text.ts'
 import { reasonInJson } from '../../platform/store/credentials-endpoint.ts'
 import { printable, untrustedCode, untrustedHint } from '../../platform/store/failures.ts'
@@ -162,8 +163,8 @@ export class OpenIdLogin implements SingleSignOn {
     const { clientSecretFile } = this.#settings
     if (clientSecretFile === null) return null
     let fault = 'is empty'
-    const text = await readText(clientSecretFile).catch(({ code }: NodeJS.ErrnoException) => {
-      fault = `cannot be read (${code})`
+    const text = await readText(clientSecretFile).catch(error => {
+      fault = `cannot be read (${readFailureOf(error)})`
       return ''
     })
     if (text.trim() === '') {

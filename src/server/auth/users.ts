@@ -89,8 +89,11 @@ function whyNoJaasFile({ jaasFile, jaasUsers, broker }: Settings): string | null
 export async function mustHaveTokenKeys({ broker }: Settings): Promise<void> {
   const secretFile = broker.settings.singleSignOn?.clientSecretFile
   // The message leaves out the value, which may be the secret itself by mistake.
-  if (secretFile != null && (await readText(secretFile).catch(() => '')).trim() === '')
-    throw new TidelogError('CONFIG', 'tidelog.sso.client.secret.file must name a readable file that holds the secret.')
+  const noSecret = (error?: unknown) => {
+    const why = error instanceof TidelogError ? `: ${error.message}` : ''
+    throw new TidelogError('CONFIG', `tidelog.sso.client.secret.file must name a readable file that holds the secret${why}.`)
+  }
+  if (secretFile != null && (await readText(secretFile).catch(noSecret)).trim() === '') noSecret()
   const url = broker.settings.tokens?.keysUrl
   if (url?.protocol !== 'file:') return
   const wrong = (what: string) =>

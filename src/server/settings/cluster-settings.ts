@@ -9,6 +9,8 @@ import { hostname } from 'node:os'
 import type { NodeId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import { maskedItem } from '../../base/secrets.ts'
+import { isUtf8 } from 'node:buffer'
+import { encodingOf } from '../../base/byte-order-mark.ts'
 import { decodeText, splitLines, unreadable } from '../../base/text-file.ts'
 import { machineEntry, peerListener, sameHost } from '../../cluster/metadata.ts'
 import type { NodeAddress } from '../../cluster/state/nodes.ts'
@@ -68,6 +70,8 @@ export const secretBytesMin = 16
  */
 export function secretIn(file: Uint8Array): Buffer | null {
   const bytes = Buffer.from(file)
+  // Random bytes may begin with a zero, which `decodeText` refuses.
+  if (encodingOf(bytes) === 'utf-8' && !isUtf8(bytes)) return trimmed(bytes)
   const text = decodeText(bytes)
   return (text.includes(unreadable) ? null : trimmed(Buffer.from(splitLines(text).join('\n')))) ?? trimmed(bytes)
 }

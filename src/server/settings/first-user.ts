@@ -2,8 +2,7 @@
  * Reads the initial super user (`--first-user-file`, or the environment). With that user, a node requires
  * authentication from its first start. Errors quote neither the text nor the path, which may be that text by mistake.
  */
-import { systemCode } from '../../base/errors.ts'
-import { decodeText, unreadable } from '../../base/text-file.ts'
+import { decodeText, readFailureOf, unreadable } from '../../base/text-file.ts'
 import type { GivenSetting } from './given-setting.ts'
 
 export interface FirstUser {
@@ -27,7 +26,7 @@ export function readFirstUser(
     else if (name !== undefined && password !== undefined) return { name, password }
     else errors.push(`${given.place}: ${who} is written NAME:PASSWORD, on one line.`)
   } catch (error) {
-    errors.push(`${given.place}: the file of ${who} cannot be read (${systemCode(error) ?? 'unknown error'}).`)
+    errors.push(`${given.place}: the file of ${who} cannot be read (${readFailureOf(error)}).`)
   }
   return null
 }

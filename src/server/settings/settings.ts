@@ -7,7 +7,8 @@
  * from other software, and settings that only Kafka has, cause a warning instead.
  */
 
-import { systemCode, TidelogError } from '../../base/errors.ts'
+import { TidelogError } from '../../base/errors.ts'
+import { readFailureOf } from '../../base/text-file.ts'
 import { invariant } from '../../base/invariant.ts'
 import { maskedMessage } from '../../base/secrets.ts'
 import type { NodeRole } from '../../cluster/state/record-tables.ts'
@@ -427,7 +428,7 @@ function parseSecret(path: string, readFile: SettingSources['readFile']): Buffer
     if (secret !== null) return secret
     return new InvalidSetting(`must hold at least ${secretBytesMin} characters, as 'openssl rand -hex 32' writes them`)
   } catch (error) {
-    return new InvalidSetting(`cannot be read (${systemCode(error) ?? 'unknown error'})`)
+    return new InvalidSetting(`cannot be read (${readFailureOf(error)})`)
   }
 }
 
