@@ -3,7 +3,7 @@
 import { Cursor } from '../../formats/schemas/cursor.ts'
 import { type Decoded, decode } from '../../formats/tables/decoders/by-schema.ts'
 import {
-  acceptBytes,
+  acceptMark,
   doubleAt,
   eachItem,
   eachMember,
@@ -12,7 +12,7 @@ import {
   type Start,
   stringAt,
   wordAt,
-} from '../../formats/tables/decoders/json-tokens.ts'
+} from '../../formats/schemas/json-tokens.ts'
 import { limits, Misfit } from '../../formats/tables/decoders/shapes.ts'
 import { utc } from '../../formats/tables/decoders/times.ts'
 import type { SchemaSource } from '../../io/schemas.ts'
@@ -63,7 +63,6 @@ const sourceOf = (schema: object): SchemaSource => ({ type: 'JSON', text: JSON.s
 const anyJson = sourceOf({})
 const timeColumn = (decode(sourceOf({ type: 'string', format: 'date-time' }), Buffer.from('null')) as Decoded).decoder
   .shape
-const byteOrderMark = Buffer.from('\ufeff')
 
 export class JsonSample {
   count = 0
@@ -82,7 +81,7 @@ export class JsonSample {
       this.#keptBytes += value.length + keptOverhead
       if (this.#keptBytes <= keptBytesMax) this.kept.push(Buffer.from(value))
       const cursor = new Cursor(value, limits.recordValues)
-      acceptBytes(cursor, byteOrderMark)
+      acceptMark(cursor)
       this.#include(this.root, cursor)
     }
   }

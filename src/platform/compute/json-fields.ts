@@ -2,13 +2,14 @@
  * Finds fields in JSON values, and compares them. It skips over the text and builds no objects, so a large or deeply
  * nested value needs no memory, and a number keeps all its digits. It does not check that the text is valid JSON.
  */
+import { Cursor } from '../../formats/schemas/cursor.ts'
+import { acceptColon, acceptComma, acceptMark, kindAt, skipUnchecked } from '../../formats/schemas/json-tokens.ts'
 import type { FieldCondition, FieldPaths } from '../../io/record-scan.ts'
 import type { Decoded } from '../../io/schemas.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 
-const [quote, backslash, comma, colon] = [0x22, 0x5c, 0x2c, 0x3a]
-const [openObject, closeObject, openArray, closeArray] = [0x7b, 0x7d, 0x5b, 0x5d]
-const space = 0x20
+const quote = 0x22
+const backslash = 0x5c
 
 /** The text in which a record's fields are searched. */
 export function jsonOf({ value }: KafkaRecord, decoded: Decoded | undefined): Buffer {
@@ -17,9 +18,10 @@ export function jsonOf({ value }: KafkaRecord, decoded: Decoded | undefined): Bu
 
 /** The JSON text of a field, or null if the value lacks it or is no JSON object or array. */
 export function fieldIn(json: Buffer, paths: FieldPaths): Buffer | null {
-  const hasByteOrderMark = json[0] === 0xef && json[1] === 0xbb && json[2] === 0xbf
   for (const path of paths) {
-    const found = find(json, afterSpace(json, hasByteOrderMark ? 3 : 0), path)
+    const cursor = new Cursor(json)
+    acceptMark(cursor)
+    const found = find(cursor, path)
     if (found !== null) return found
   }
   return null
@@ -54,47 +56,28 @@ function numberIn(text: string): number | bigint | null {
   return /^-?\d{1,400}(?:\.\d+)?(?:e[+-]?\d+)?$/i.test(text) ? Number(text) : null
 }
 
-/** Searches the object or array at `start`. A name may contain dots itself. */
-function find(json: Buffer, start: number, path: string): Buffer | null {
-  const isObject = json[start] === openObject
-  if (!isObject && json[start] !== openArray) return null
-  for (let at = start, index = 0; index === 0 || json[at] === comma; index++) {
-    at = afterSpace(json, at + 1)
-    let name = String(index)
-    if (isObject) {
-      const nameEnd = json[at] === quote ? endOfValue(json, at) : -1
-      if (nameEnd < 0 || json[afterSpace(json, nameEnd)] !== colon) return null
-      name = textOf(json.subarray(at, nameEnd))
-      at = afterSpace(json, afterSpace(json, nameEnd) + 1)
-    }
-    const inner = path.startsWith(`${name}.`) ? find(json, at, path.slice(name.length + 1)) : null
+/** Searches the object or array at the cursor. A name may contain dots itself. */
+function find(cursor: Cursor, path: string): Buffer | null {
+  const kind = kindAt(cursor)
+  if (kind !== 'object' && kind !== 'array') return null
+  cursor.at++
+  for (let index = 0; index === 0 || acceptComma(cursor); index++) {
+    const name = kind === 'object' ? nameAt(cursor) : String(index)
+    if (name === null || kindAt(cursor) === 'end') return null
+    const start = cursor.at
+    const inner = path.startsWith(`${name}.`) ? find(cursor, path.slice(name.length + 1)) : null
     if (inner !== null) return inner
-    const end = endOfValue(json, at)
-    if (end <= at) return null
-    if (name === path) return json.subarray(at, end)
-    at = afterSpace(json, end)
+    cursor.at = start
+    if (!skipUnchecked(cursor)) return null
+    if (name === path) return cursor.bytes.subarray(start, cursor.at)
   }
   return null
 }
 
-/** Returns -1 if the text ends within the value. */
-function endOfValue(json: Buffer, start: number): number {
-  for (let at = start, depth = 0; at < json.length; at++) {
-    const byte = json[at] as number
-    const closes = byte === closeObject || byte === closeArray
-    if (depth === 0 && (closes || byte === comma || byte <= space)) return at
-    if (byte === openObject || byte === openArray) depth++
-    else if (closes && --depth === 0) return at + 1
-    else if (byte === quote) {
-      for (at++; at < json.length && json[at] !== quote; at++) if (json[at] === backslash) at++
-      if (depth === 0 && at < json.length) return at + 1
-    }
-  }
-  return -1
-}
-
-function afterSpace(json: Buffer, start: number): number {
-  let at = start
-  while (at < json.length && (json[at] as number) <= space) at++
-  return at
+function nameAt(cursor: Cursor): string | null {
+  if (kindAt(cursor) !== 'string') return null
+  const start = cursor.at
+  if (!skipUnchecked(cursor)) return null
+  const name = textOf(cursor.bytes.subarray(start, cursor.at))
+  return acceptColon(cursor) ? name : null
 }

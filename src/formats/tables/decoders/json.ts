@@ -6,7 +6,7 @@ import { checkRecordNesting } from '../../schemas/limits.ts'
 import type { Scalar } from '../parquet/values.ts'
 import { isDateTime, isOnlyRefined, type KnownKinds, kindsOf, partsOf, type Step } from './json-kinds.ts'
 import {
-  acceptBytes,
+  acceptMark,
   doubleAt,
   eachItem,
   eachMember,
@@ -17,7 +17,7 @@ import {
   stringAt,
   wellFormed,
   wordAt,
-} from './json-tokens.ts'
+} from '../../schemas/json-tokens.ts'
 import { type Decoder, listOf, mapOf, onlyNull, type Shape, scalar, sizeCheck, structOf, type Value } from './shapes.ts'
 import { isoTimestamp } from './times.ts'
 
@@ -34,7 +34,6 @@ interface Place {
   readonly check: (depth: number) => void
 }
 
-const byteOrderMark = Buffer.from('\ufeff')
 
 const reader = (type: string, read: Reader['read']): Reader => ({ shape: scalar(type), read })
 
@@ -130,7 +129,7 @@ export function jsonDecoder(root: Rule, title: string | null): Reader {
     read(cursor) {
       cursor.typeName = title
       if (!isUtf8(cursor.bytes)) throw new Error(notUtf8)
-      acceptBytes(cursor, byteOrderMark)
+      acceptMark(cursor)
       const value = read(cursor)
       if (kindAt(cursor) !== 'end') throw new Error('the record has text after its last value')
       return value

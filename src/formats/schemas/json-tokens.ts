@@ -1,5 +1,5 @@
 /** Reads the tokens of JSON from bytes that are UTF-8. */
-import type { Cursor } from '../../schemas/cursor.ts'
+import type { Cursor } from './cursor.ts'
 
 export type Start = 'object' | 'array' | 'string' | 'boolean' | 'null' | 'number' | 'end'
 
@@ -27,11 +27,41 @@ function accept(cursor: Cursor, byte: number): boolean {
   return true
 }
 
-export function acceptBytes(cursor: Cursor, expected: Buffer): boolean {
+function acceptBytes(cursor: Cursor, expected: Buffer): boolean {
   const { bytes, at } = cursor
   for (let i = 0; i < expected.length; i++) if (bytes[at + i] !== expected[i]) return false
   cursor.at += expected.length
   return true
+}
+
+const byteOrderMark = Buffer.from('\ufeff')
+
+export const acceptMark = (cursor: Cursor): boolean => acceptBytes(cursor, byteOrderMark)
+export const acceptComma = (cursor: Cursor): boolean => accept(cursor, comma)
+export const acceptColon = (cursor: Cursor): boolean => accept(cursor, colon)
+
+/**
+ * Skips a value of any depth by its brackets and quotes, without checking that it is valid. Returns false if there is no
+ * value, or the text ends within it.
+ */
+export function skipUnchecked(cursor: Cursor): boolean {
+  const { bytes, at: start } = cursor
+  let depth = 0
+  for (let at = start; at < bytes.length; at++) {
+    const byte = bytes[at]!
+    if (depth === 0 && !isPart(byte)) {
+      cursor.at = at
+      return at > start
+    }
+    if (byte === quote) {
+      for (at++; at < bytes.length && bytes[at] !== quote; at++) if (bytes[at] === backslash) at++
+    } else if ((byte | 0x20) === openingBrace) depth++
+    else if ((byte | 0x20) === closingBrace) depth--
+    else continue
+    cursor.at = at + 1
+    if (depth === 0) return at < bytes.length
+  }
+  return false
 }
 
 function each(cursor: Cursor, end: number, read: () => void): void {
@@ -83,6 +113,8 @@ export function stringAt(cursor: Cursor): Buffer | string {
 export const wellFormed = (cursor: Cursor, text: Buffer | string): Buffer | string | null =>
   typeof text !== 'string' || text.isWellFormed() ? text : cursor.misfit('a string has half of a surrogate pair')
 
+/** A square bracket differs from its brace only in the bit 0x20. */
+const openingBrace = code('{')
 const [minus, point, zero, closingBrace] = [...'-.0}'].map(code) as [number, number, number, number]
 /** Python writes the last three, which are no JSON. */
 const literals = ['true', 'false', 'null', 'NaN', 'Infinity', '-Infinity'].map(name => ({

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from '../../../base/testing/fast-check.ts'
-import { Cursor } from '../../schemas/cursor.ts'
+import fc from '../../base/testing/fast-check.ts'
+import { Cursor } from './cursor.ts'
 import { doubleAt, longAt } from './json-tokens.ts'
 
 test('the JSON decoder for tables accepts and refuses the same short numbers as JSON.parse', () => {
