@@ -2,7 +2,7 @@
  * Prints what `tidelog inspect` finds in a file, in the requested output format. The output is streamed, because a file
  * may be larger than memory. Problems go to standard error as well as into the listing.
  */
-import { type Json, note, type OutputFormat, paint, printable, write, yamlOf } from '../terminal/output.ts'
+import { type Json, note, type OutputFormat, padded, paint, printable, write, yamlOf } from '../terminal/output.ts'
 import { say } from '../terminal/say.ts'
 import type { Finding, Format, FormatColumn, Values } from './finding.ts'
 import type { InspectedFile } from './source.ts'
@@ -119,7 +119,7 @@ class TablePrinter implements Printer {
 }
 
 function aligned({ width, right }: FormatColumn, text: string): string {
-  return right === true ? text.padStart(width) : text.padEnd(width)
+  return padded(text, width, right)
 }
 
 function scalarText(value: Json): string {

@@ -19,6 +19,14 @@ describe('a table in the terminal', () => {
     assert.equal(table, 'NAME      N\ntides     3\na         -\nb      1000\n')
   })
 
+  it('aligns cells with wide characters, emoji and combining marks', () => {
+    const columns = [
+      { title: 'name', of: (name: string) => name },
+      { title: 'n', of: () => 1 },
+    ]
+    assert.equal(tableOf(columns, ['東京都', '👩‍🔬', 'e\u0301']), 'NAME    N\n東京都  1\n👩‍🔬      1\ne\u0301       1\n')
+  })
+
   it('replaces control characters in names', () => {
     assert.equal(printable('a\u001b[31mb\nc\u0090'), 'a·[31mb·c·')
   })

@@ -3,6 +3,7 @@
  * Colour is used only on a terminal, and not if NO_COLOR is set.
  */
 import { writeSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { exitCodes } from '../../base/errors.ts'
 import { CliError, OutputClosed } from './failure.ts'
 import { oneLine } from './say.ts'
@@ -89,14 +90,28 @@ export interface Column<Row> {
 /** Formats a table. Each column is as wide as its widest cell, and null is printed as a dash. */
 export function tableOf<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string {
   const cells = rows.map(row => columns.map(column => printable(column.of(row))))
-  const widths = columns.map(({ title }, i) => cells.reduce((max, row) => Math.max(max, row[i]!.length), title.length))
+  const widths = columns.map(({ title }, i) => cells.reduce((max, row) => Math.max(max, widthOf(row[i]!)), title.length))
   const line = (row: readonly string[]) =>
     row
-      .map((cell, i) => (columns[i]!.right ? cell.padStart(widths[i]!) : cell.padEnd(widths[i]!)))
+      .map((cell, i) => padded(cell, widths[i]!, columns[i]!.right))
       .join('  ')
       .trimEnd()
   const head = line(columns.map(({ title }) => title.toUpperCase()))
   return [paint('bold', head), ...cells.map(line)].map(text => `${text}\n`).join('')
+}
+
+export function padded(text: string, width: number, isRight = false): string {
+  const space = ' '.repeat(Math.max(width - widthOf(text), 0))
+  return isRight ? space + text : text + space
+}
+
+let library: typeof import('string-width') | undefined
+
+/** The columns that a text takes in a terminal. Loading the library would slow a command that prints only ASCII. */
+function widthOf(text: string): number {
+  if (/^[ -~]*$/.test(text)) return text.length
+  library ??= createRequire(import.meta.url)('string-width') as typeof import('string-width')
+  return library.default(text)
 }
 
 /** Replaces control characters, so that a name or message cannot inject terminal escape sequences. */

@@ -5,6 +5,7 @@ import { describe, it } from 'node:test'
 import type { NodeId } from '../../base/ids.ts'
 import { clientAddressesOf } from '../../cluster/metadata.ts'
 import { registeredAddresses } from './cluster-settings.ts'
+import { secretIn } from './cluster-settings.ts'
 import { readSettings } from './settings.ts'
 import type { Settings } from './types.ts'
 
@@ -102,6 +103,12 @@ describe('a node of a cluster', () => {
     assert.equal(secretOf('0123456789abcdef\r\n'), '0123456789abcdef')
     assert.throws(() => secretOf('short\n'), /--cluster-secret-file: the file must hold at least 16 characters/)
     assert.throws(() => read({ flags }), /--cluster-secret-file: the file cannot be read/)
+    assert.throws(() => secretOf('a\0'.repeat(16)), /UTF-16 without a byte-order mark/)
+  })
+
+  it('takes random bytes as the cluster secret, also if they begin with a zero', () => {
+    const bytes = Buffer.alloc(16, '00c1', 'hex')
+    assert.deepEqual(secretIn(bytes), bytes)
   })
 })
 
