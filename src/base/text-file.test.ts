@@ -24,7 +24,10 @@ it('bytes in an unsupported encoding are decoded as a placeholder character', ()
 
 it('UTF-16 without a byte-order mark and UTF-32 are refused with the cause', () => {
   for (const bytes of [little, big, Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0])])
-    assert.throws(() => decodeText(bytes, 'a.txt'), /a\.txt has zero bytes.* without a byte-order mark; save it as UTF-8/)
+    assert.throws(
+      () => decodeText(bytes, 'a.txt'),
+      /a\.txt has zero bytes.* without a byte-order mark; save it as UTF-8/,
+    )
 })
 
 it('lines are split at LF, CRLF and CR', () => {

@@ -178,6 +178,9 @@ const recordTests = () => {
       assert.equal(await cli.text(['consume', 'windows', '-f', '%k=%s;']), 'id=name;1=anna;=kept\r;')
       const legacy = await cli.run(['produce', 'windows'], Buffer.from('id\nZo\xeb\n', 'latin1'))
       assert.match(legacy.stderr, /^line 2 of standard input is not UTF-8; such lines are sent byte for byte/)
+      const unmarked = await cli.run(['produce', 'unmarked', '--create'], Buffer.from('id', 'utf16le'))
+      assert.match(unmarked.stderr, /^line 1 of standard input has zero bytes.* without a byte-order mark; such lines/m)
+      assert.equal(await cli.text(['consume', 'unmarked', '-f', '%s']), 'i\0d\0')
     })
 
     it('consume exits quietly when its output pipe is closed', async () => {

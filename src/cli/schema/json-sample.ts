@@ -1,7 +1,6 @@
 /** Counts what a sample of JSON values has in each place, as the decoder of a table reads it. */
 
 import { Cursor } from '../../formats/schemas/cursor.ts'
-import { type Decoded, decode } from '../../formats/tables/decoders/by-schema.ts'
 import {
   acceptMark,
   doubleAt,
@@ -13,6 +12,7 @@ import {
   stringAt,
   wordAt,
 } from '../../formats/schemas/json-tokens.ts'
+import { type Decoded, decode } from '../../formats/tables/decoders/by-schema.ts'
 import { limits, Misfit } from '../../formats/tables/decoders/shapes.ts'
 import { utc } from '../../formats/tables/decoders/times.ts'
 import type { SchemaSource } from '../../io/schemas.ts'

@@ -24,7 +24,10 @@ describe('a table in the terminal', () => {
       { title: 'name', of: (name: string) => name },
       { title: 'n', of: () => 1 },
     ]
-    assert.equal(tableOf(columns, ['東京都', '👩‍🔬', 'e\u0301']), 'NAME    N\n東京都  1\n👩‍🔬      1\ne\u0301       1\n')
+    assert.equal(
+      tableOf(columns, ['東京都', '👩‍🔬', 'e\u0301']),
+      'NAME    N\n東京都  1\n👩‍🔬      1\ne\u0301       1\n',
+    )
   })
 
   it('replaces control characters in names', () => {

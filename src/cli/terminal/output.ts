@@ -90,7 +90,9 @@ export interface Column<Row> {
 /** Formats a table. Each column is as wide as its widest cell, and null is printed as a dash. */
 export function tableOf<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string {
   const cells = rows.map(row => columns.map(column => printable(column.of(row))))
-  const widths = columns.map(({ title }, i) => cells.reduce((max, row) => Math.max(max, widthOf(row[i]!)), title.length))
+  const widths = columns.map(({ title }, i) =>
+    cells.reduce((max, row) => Math.max(max, widthOf(row[i]!)), title.length),
+  )
   const line = (row: readonly string[]) =>
     row
       .map((cell, i) => padded(cell, widths[i]!, columns[i]!.right))

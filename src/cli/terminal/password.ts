@@ -22,10 +22,7 @@ async function firstLineOf(place: string, reading: Promise<Buffer>): Promise<str
   try {
     return splitLines(decodeText(await reading))[0] ?? ''
   } catch (error) {
-    throw new CliError(
-      exitCodes.notFound,
-      `the password cannot be read from ${place} (${readFailureOf(error)})`,
-    )
+    throw new CliError(exitCodes.notFound, `the password cannot be read from ${place} (${readFailureOf(error)})`)
   }
 }
 

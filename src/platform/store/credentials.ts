@@ -8,8 +8,8 @@
  */
 import { nextBackoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
-import type { Clock } from '../../io/clock.ts'
 import { readFailureOf } from '../../base/text-file.ts'
+import type { Clock } from '../../io/clock.ts'
 import { readText } from '../read-text.ts'
 
 export interface Credentials {

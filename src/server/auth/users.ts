@@ -91,7 +91,10 @@ export async function mustHaveTokenKeys({ broker }: Settings): Promise<void> {
   // The message leaves out the value, which may be the secret itself by mistake.
   const noSecret = (error?: unknown) => {
     const why = error instanceof TidelogError ? `: ${error.message}` : ''
-    throw new TidelogError('CONFIG', `tidelog.sso.client.secret.file must name a readable file that holds the secret${why}.`)
+    throw new TidelogError(
+      'CONFIG',
+      `tidelog.sso.client.secret.file must name a readable file that holds the secret${why}.`,
+    )
   }
   if (secretFile != null && (await readText(secretFile).catch(noSecret)).trim() === '') noSecret()
   const url = broker.settings.tokens?.keysUrl

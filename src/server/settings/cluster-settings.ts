@@ -5,12 +5,12 @@
  * anything is opened.
  */
 
+import { isUtf8 } from 'node:buffer'
 import { hostname } from 'node:os'
+import { encodingOf } from '../../base/byte-order-mark.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import { maskedItem } from '../../base/secrets.ts'
-import { isUtf8 } from 'node:buffer'
-import { encodingOf } from '../../base/byte-order-mark.ts'
 import { decodeText, splitLines, unreadable } from '../../base/text-file.ts'
 import { machineEntry, peerListener, sameHost } from '../../cluster/metadata.ts'
 import type { NodeAddress } from '../../cluster/state/nodes.ts'

@@ -8,9 +8,9 @@
  */
 
 import { TidelogError } from '../../base/errors.ts'
-import { readFailureOf } from '../../base/text-file.ts'
 import { invariant } from '../../base/invariant.ts'
 import { maskedMessage } from '../../base/secrets.ts'
+import { readFailureOf } from '../../base/text-file.ts'
 import type { NodeRole } from '../../cluster/state/record-tables.ts'
 import { type BrokerConfigs, brokerConfigNames, parseBrokerConfigs, unusedConfigs } from '../../config/configs.ts'
 import { nearestName } from '../../config/nearest-name.ts'

@@ -2,9 +2,6 @@
 import { isUtf8 } from 'node:buffer'
 import { type Cursor, notUtf8 } from '../../schemas/cursor.ts'
 import { kinds, type Rule } from '../../schemas/json/rules.ts'
-import { checkRecordNesting } from '../../schemas/limits.ts'
-import type { Scalar } from '../parquet/values.ts'
-import { isDateTime, isOnlyRefined, type KnownKinds, kindsOf, partsOf, type Step } from './json-kinds.ts'
 import {
   acceptMark,
   doubleAt,
@@ -18,6 +15,9 @@ import {
   wellFormed,
   wordAt,
 } from '../../schemas/json-tokens.ts'
+import { checkRecordNesting } from '../../schemas/limits.ts'
+import type { Scalar } from '../parquet/values.ts'
+import { isDateTime, isOnlyRefined, type KnownKinds, kindsOf, partsOf, type Step } from './json-kinds.ts'
 import { type Decoder, listOf, mapOf, onlyNull, type Shape, scalar, sizeCheck, structOf, type Value } from './shapes.ts'
 import { isoTimestamp } from './times.ts'
 
@@ -33,7 +33,6 @@ interface Place {
   readonly depth: number
   readonly check: (depth: number) => void
 }
-
 
 const reader = (type: string, read: Reader['read']): Reader => ({ shape: scalar(type), read })
 
