@@ -3,7 +3,7 @@
 import { hash } from 'node:crypto'
 import { copyFileSync, globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { dirname, join } from 'node:path'
+import { dirname, join, relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
 import { minifySync } from 'rolldown/utils'
@@ -98,6 +98,71 @@ const root = fileURLToPath(new URL('..', import.meta.url))
 const inputs = globSync(['src/**/*.ts', 'scripts/bundle.mjs', 'package-lock.json'], { cwd: root }).sort()
 const buildId = hash('sha256', Buffer.concat(inputs.map(file => readFileSync(join(root, file))))).slice(0, 8)
 
+/**
+ * Rolldown makes a chunk for each combination of dynamic imports that needs a module. Those were hundreds, and linking them took
+ * most of a start. So the modules that the same programs load share a chunk. A program is the matching files and their imports.
+ */
+const programs = {
+  queue: /^queue\.ts/,
+  main: /^cli\/main\.ts/,
+  commands: /^cli\/(acl|client|consume|group|health|produce|queue|table|tenant|topic|user)\//,
+  start: /^cli\/start\//,
+  server: /^server\/server\.ts/,
+}
+/** These only divide the chunks above, so that they can run without the whole broker. Their own modules are left to Rolldown. */
+const otherPrograms = [
+  /^cli\/(?!embedded-server\/(?!command)|start|warm-up)|^platform\/(native|store)\//,
+  /-worker\.ts/,
+]
+
+/** Returns each module's chunk. A module's imports are in all its programs and need none but its packages, so no cycle arises. */
+function chunksOf(context) {
+  const withImports = ids => {
+    const found = new Set(ids)
+    for (const id of found) for (const imported of context.getModuleInfo(id).importedIds) found.add(imported)
+    return found
+  }
+  const pathOf = id => relative(join(root, 'src'), id).replaceAll(sep, '/')
+  const sources = [...context.getModuleIds()].filter(id => id.endsWith('.ts'))
+  const loaded = [...Object.values(programs), ...otherPrograms].map(files =>
+    withImports(sources.filter(id => files.test(pathOf(id)))),
+  )
+  const names = new Map()
+  const chunks = new Map()
+  for (const id of sources.sort()) {
+    const program = Object.keys(programs).find((_, at) => loaded[at].has(id))
+    if (program === undefined || context.getModuleInfo(id).isEntry) continue
+    // No program may get a package that it does not need.
+    const packages = [...withImports([id])].filter(name => /^(?!node:)[@a-z][^:]*$/.test(name))
+    const kind = `${loaded.map(modules => modules.has(id))} ${packages.sort()}`
+    if (!names.has(kind)) names.set(kind, `${program}${names.size}`)
+    chunks.set(id, names.get(kind))
+  }
+  return chunks
+}
+
+function mergedChunks() {
+  let chunks
+  return {
+    name: 'merged-chunks',
+    options: options => ({
+      ...options,
+      preserveEntrySignatures: 'allow-extension',
+      checks: { ineffectiveDynamicImport: false },
+    }),
+    buildEnd() {
+      chunks = chunksOf(this)
+    },
+    outputOptions: options => ({
+      ...options,
+      codeSplitting: {
+        includeDependenciesRecursively: false,
+        groups: [{ debugName: 'programs', name: id => chunks.get(id) ?? null }],
+      },
+    }),
+  }
+}
+
 /** `bundled`: the packages that become part of the output. */
 function bundle({ names, format, ending, bundled = [], plugins = [], sources = entries, dir = 'dist' }) {
   return build({
@@ -129,7 +194,12 @@ function bundle({ names, format, ending, bundled = [], plugins = [], sources = e
   })
 }
 
-await bundle({ names: Object.keys(entries).filter(name => name !== 'kafka'), format: 'esm', ending: 'js' })
+await bundle({
+  names: Object.keys(entries).filter(name => name !== 'kafka'),
+  format: 'esm',
+  ending: 'js',
+  plugins: [mergedChunks()],
+})
 // Built with the broker, the Kafka client would be over 30 files, which take twice the time to import.
 await bundle({ names: ['kafka'], format: 'esm', ending: 'js', plugins: [sharedErrors] })
 
