@@ -41,7 +41,7 @@ export async function produce(name: string, files: readonly string[], flags: Pro
       schema === undefined
         ? null
         : await (await import('./encoder.ts')).ValueEncoder.open(cluster.addresses, schema, flags.message)
-    const topic = await topicFor(cluster, name, flags.create === true)
+    const [topic, nodes] = await Promise.all([topicFor(cluster, name, flags.create === true), cluster.nodes()])
     if (topic.isInternal) throw new CliError(exitCodes.denied, `only brokers write to ${name}; choose another topic`)
     const partitions = topic.partitions.length
     if (flags.partition !== undefined && flags.partition >= partitions) {
@@ -54,7 +54,7 @@ export async function produce(name: string, files: readonly string[], flags: Pro
       flags.value === undefined ? recordsOfLines(linesOf(files, { signal, raw }), flags, target) : repeated(flags)
     const records = encoder === null ? read : withEncodedValues(read, encoder)
     const heldUp = new ProducerStallWarning(flags)
-    using sender = await BatchSender.open(cluster, topic, flags, {
+    using sender = BatchSender.open(cluster, nodes, topic, flags, {
       signal,
       onRetry: error => heldUp.noteFailure(error),
     })

@@ -9,7 +9,7 @@ import { type KafkaError, ProduceError } from '../../clients/kafka/api/errors.ts
 import type { Appended, Compression } from '../../clients/kafka/api/types.ts'
 import type { Cluster } from '../../clients/kafka/inner/connecting.ts'
 import { SerialProducer } from '../../clients/kafka/inner/producing.ts'
-import type { ClusterConnection, TopicFacts } from '../client/connection.ts'
+import type { ClusterConnection, Node, TopicFacts } from '../client/connection.ts'
 import { clusterAt } from '../client/kafka-client.ts'
 import { CliError, isConnectionFailure, isLasting } from '../terminal/failure.ts'
 import { counted } from '../terminal/output.ts'
@@ -62,14 +62,15 @@ export class BatchSender implements Disposable {
   /** The number of records that were sent but whose outcome is unknown. */
   #unknown = 0
 
-  static async open(
+  static open(
     cluster: ClusterConnection,
+    nodes: readonly Node[],
     topic: TopicFacts,
     settings: SendSettings,
     retries: Retries,
-  ): Promise<BatchSender> {
+  ): BatchSender {
     // Every broker is a seed, so that a new leader is found while the brokers in `--brokers` are down.
-    const seeds = [...cluster.addresses, ...(await cluster.nodes())]
+    const seeds = [...cluster.addresses, ...nodes]
     // The size of a round is limited already.
     const bufferBytes = Number.MAX_SAFE_INTEGER
     const client = clusterAt(seeds, { acks: settings.acks === 'all' ? 'all' : 1, bufferBytes })
