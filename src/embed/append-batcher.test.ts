@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
+import { AppendBatcher } from '../services/gateway/append-batcher.ts'
 import type { NewRecord } from '../services/gateway/new-records.ts'
-import { AppendBatcher } from './append-batcher.ts'
+import { offsetIn } from './failure.ts'
 
 describe('records that a program appends one by one to an embedded log', () => {
   const record = (value: string, more: Partial<NewRecord> = {}): NewRecord => ({ value: Buffer.from(value), ...more })
@@ -16,6 +17,7 @@ describe('records that a program appends one by one to an embedded log', () => {
         return { error: 'NONE', baseOffset: first }
       },
       () => ({ maxMessageBytes: bytesMax, segmentRecords }),
+      offsetIn,
     )
     return { batches, turn }
   }
@@ -91,6 +93,7 @@ describe('records that a program appends one by one to an embedded log', () => {
     const turn = new AppendBatcher(
       async () => answers[asked++]!,
       () => ({ maxMessageBytes: 1 << 20, segmentRecords: 0 }),
+      offsetIn,
     )
     const outcomes = await Promise.allSettled(['a', 'b'].map(value => turn.append(record(value))))
     const errors = outcomes.map(outcome => (outcome.status === 'rejected' ? outcome.reason : null))

@@ -1,13 +1,11 @@
 /** Appends the records of one `produce` call. Concurrent calls with one record each share their batches. */
 import { TidelogError } from '../base/errors.ts'
 import type { NodeId } from '../base/ids.ts'
-import type { PartitionStore, Topic } from '../engine/api/storage.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { batchesOf } from '../services/gateway/add-records.ts'
 import type { Gateway } from '../services/gateway/gateway.ts'
 import type { NewRecord } from '../services/gateway/new-records.ts'
 import type { KafkaErrorName } from '../wire/kafka-errors.ts'
-import { AppendBatcher } from './append-batcher.ts'
 import { orThrow } from './failure.ts'
 import { ByteLimitedTaskQueue } from './window.ts'
 
@@ -41,11 +39,19 @@ interface Write {
  */
 export async function append(gateway: Gateway, { topic, records, partition, majority }: Write): Promise<Appended[]> {
   const found = orThrow(await gateway.find(topic)).topic
-  const [only] = records
-  // The topic must not refuse a record for its neighbor's schema id, or a tombstone because it is too full for values.
-  if (records.length === 1 && only?.value != null && found.settings.schemaValidation === null) {
-    const index = partition ?? gateway.partitionFor(found, only.key ?? null)
-    return [{ partition: index, offset: await batcherOf(gateway, found, index, majority).append(only) }]
+  const send = async (index: number, batch: readonly NewRecord[]) => {
+    const untilMs = nodeClock.monotonicMs() + failoverMsMax
+    const mayFailOver = () =>
+      nodeClock.monotonicMs() < untilMs &&
+      majority?.().some(id => found.partitions[index]?.replicas.includes(id)) === true
+    const done = await gateway.shared.produce(found, index, batch, mayFailOver)
+    if (!undecided.has(done.error)) return orThrow(done).baseOffset
+    const why = `No leader of ${topic}-${index} has confirmed the records, which may or may not be stored.`
+    throw new TidelogError('TIMED_OUT', `${why} (${done.error})`)
+  }
+  if (records.length === 1) {
+    const index = partition ?? gateway.partitionFor(found, records[0]?.key ?? null)
+    return [{ partition: index, offset: await send(index, records) }]
   }
   const unkeyed = records.some(({ key }) => key == null) ? (partition ?? gateway.partitionFor(found, null)) : 0
   const places: Appended[] = []
@@ -58,40 +64,11 @@ export async function append(gateway: Gateway, { topic, records, partition, majo
     for (const { members: batch, bytes } of batchesOf(members, records, found)) {
       await window.add(bytes, async () => {
         const drafts = batch.map(member => records[member] as NewRecord)
-        const baseOffset = await batcherOf(gateway, found, index, majority).appendAll(drafts)
+        const baseOffset = await send(index, drafts)
         for (const [i, member] of batch.entries()) places[member] = { partition: index, offset: baseOffset + i }
       })
     }
   }
   await window.emptied()
   return places
-}
-
-/** All calls for a partition go through its batcher, which keeps their order. A reset replaces the gateway. */
-const batchers = new WeakMap<Gateway, WeakMap<PartitionStore, { topic: Topic; readonly batcher: AppendBatcher }>>()
-
-function batcherOf(gateway: Gateway, topic: Topic, index: number, majority: Write['majority']): AppendBatcher {
-  const store = topic.partitions[index]
-  const known = store && batchers.get(gateway)?.get(store)
-  if (known !== undefined) {
-    // A change of its configs replaces the topic's object.
-    known.topic = topic
-    return known.batcher
-  }
-  const send = async (records: readonly NewRecord[]) => {
-    const untilMs = nodeClock.monotonicMs() + failoverMsMax
-    const mayFailOver = () =>
-      nodeClock.monotonicMs() < untilMs && majority?.().some(id => store?.replicas.includes(id)) === true
-    const done = await gateway.produce(topic.name, index, records, mayFailOver)
-    if (!undecided.has(done.error)) return done
-    const why = `No leader of ${topic.name}-${index} has confirmed the records, which may or may not be stored.`
-    throw new TidelogError('TIMED_OUT', `${why} (${done.error})`)
-  }
-  const batcher: AppendBatcher = new AppendBatcher(send, () => {
-    const { maxMessageBytes, segmentBytes, segmentRecords } = entry.topic.settings
-    return { maxMessageBytes: Math.min(maxMessageBytes, segmentBytes), segmentRecords }
-  })
-  const entry = { topic, batcher }
-  if (store !== undefined) batchers.set(gateway, (batchers.get(gateway) ?? new WeakMap()).set(store, entry))
-  return batcher
 }

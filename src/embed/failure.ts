@@ -76,3 +76,7 @@ export function throwWithOptionNames(error: unknown): never {
   const message = withOptionNames(error.message)
   throw message === error.message ? error : new TidelogError(error.code, message, error.cause)
 }
+
+/** The offset of the record at this position in an appended batch. Each call throws an error object of its own. */
+export const offsetIn = (sent: Done<{ readonly baseOffset: number }>, at: number): number =>
+  orThrow(sent).baseOffset + at

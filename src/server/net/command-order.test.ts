@@ -3,26 +3,31 @@ import { test } from 'node:test'
 import fc from '../../base/testing/fast-check.ts'
 import { CommandSequencer } from './command-order.ts'
 
-test("a connection's commands start in order, and run concurrently only if they are marked as shared", async () => {
-  const command = fc.record({ isShared: fc.boolean(), turns: fc.nat(4), fails: fc.boolean(), later: fc.boolean() })
+test("a connection's commands start in order, and run concurrently only if they are of one kind", async () => {
+  const command = fc.record({
+    kind: fc.constantFrom(null, 'a', 'b'),
+    turns: fc.nat(4),
+    fails: fc.boolean(),
+    later: fc.boolean(),
+  })
   await fc.assert(
     fc.asyncProperty(fc.array(command, { maxLength: 20 }), async commands => {
       const turns = new CommandSequencer()
       const begun: number[] = []
       const running = new Set<number>()
       const asked: Promise<unknown>[] = []
-      for (const [number, { isShared, turns: wait, fails, later }] of commands.entries()) {
+      for (const [number, { kind, turns: wait, fails, later }] of commands.entries()) {
         const work = async () => {
           begun.push(number)
-          const others = [...running].map(other => commands[other]?.isShared)
-          assert.ok(isShared ? others.every(Boolean) : others.length === 0)
+          const others = [...running].map(other => commands[other]?.kind)
+          assert.ok(others.every(other => other !== null && other === kind))
           running.add(number)
           for (let i = 0; i < wait; i++) await null
           running.delete(number)
           if (fails) throw new Error('failed')
           return number
         }
-        const done = turns.run(isShared, work)
+        const done = turns.run(kind, work)
         asked.push(fails ? assert.rejects(done, /^Error: failed$/) : done.then(value => assert.equal(value, number)))
         if (later) await null
       }
@@ -37,7 +42,7 @@ test("a connection's command starts synchronously if no earlier command blocks i
   const turns = new CommandSequencer()
   const begun: string[] = []
   const work = (name: string) => async () => void begun.push(name)
-  void turns.run(true, work('a'))
-  void turns.run(true, work('b'))
+  void turns.run('put', work('a'))
+  void turns.run('put', work('b'))
   assert.deepEqual(begun, ['a', 'b'])
 })

@@ -1,6 +1,7 @@
 /**
- * Runs one client's commands in order. Consecutive `PUT`s run concurrently. A `GET` also asks for the records of the
- * equal commands that wait right behind it, so that they share a round trip to the node that has the cursor.
+ * Runs one client's commands in order. Consecutive `PUT`s run concurrently, and so do `ACCEPT`s, to share a sync. A
+ * `GET` also asks for the records of the equal commands that wait right behind it, so that they share a round trip to the
+ * node that has the cursor.
  */
 import type { TextReply } from '../../services/text/text-service.ts'
 import type { TextContent } from '../../wire/text.ts'
@@ -10,11 +11,14 @@ import { CommandSequencer } from '../net/command-order.ts'
 type Work = (count: number) => Promise<TextReply>
 
 export const getsAtOnceMax = 128
-/** While this much of its records is not sent yet, a client's next `GET` waits. */
+/** The most commands of a client that may be without a reply. */
+export const commandsAtOnceMax = 1024
+/** While this much of its records is not sent yet, a client's next `GET` or `TAKE` waits. */
 const unsentCharsMax = 256 * 1024
 
 export class TextCommandRunner {
   readonly #turns = new CommandSequencer()
+  readonly #takes = new CommandSequencer()
   /** The equal `GET`s that arrived last, and how many of them have not begun. */
   #row: { readonly text: string; waiting: number } | null = null
   /** The replies to the next commands, last first. Those commands follow without a wait. */
@@ -23,14 +27,16 @@ export class TextCommandRunner {
   #onSent: (() => void) | null = null
 
   run(content: TextContent, work: Work): Promise<TextReply> {
-    if (!('text' in content) || !isGet(content)) {
+    const kind = kindOf(content)
+    if (!('text' in content) || kind !== 'get') {
       this.#row = null
-      return this.#turns.run(isPut(content), () => work(1))
+      if (kind !== 'take') return this.#turns.run(kind, () => work(1))
+      return this.#turns.run('accept', () => this.#takes.run(null, () => this.#get({ waiting: 1 }, work)))
     }
     if (this.#row?.text !== content.text) this.#row = { text: content.text, waiting: 0 }
     const row = this.#row
     row.waiting++
-    return this.#turns.run(false, () => this.#get(row, work))
+    return this.#turns.run(null, () => this.#get(row, work))
   }
 
   async #get(row: { waiting: number }, work: Work): Promise<TextReply> {
@@ -64,11 +70,13 @@ export class TextCommandRunner {
 }
 
 /**
- * Whether the command appends a record. Such commands may run concurrently, because each one's order in its topic is
- * fixed when it starts.
+ * Null for a command that runs alone. A `put` fixes its order in its topic when it starts. A `take` waits at least a
+ * second, so it may overlap `ACCEPT`s: it still gets a job that one of them unblocks.
  */
-export function isPut(content: TextContent): boolean {
-  return 'text' in content && (content.text.startsWith('PUT ') || content.text.startsWith('LATER '))
+export function kindOf(content: TextContent): 'put' | 'get' | 'accept' | 'take' | null {
+  const text = 'text' in content ? content.text : ''
+  if (text.startsWith('PUT ') || text.startsWith('LATER ')) return 'put'
+  if (text.startsWith('GET ')) return 'get'
+  if (text.startsWith('ACCEPT ')) return 'accept'
+  return /^TAKE \S+ \S+ [1-9]\d{3}/.test(text) ? 'take' : null
 }
-
-export const isGet = (content: TextContent): boolean => 'text' in content && content.text.startsWith('GET ')

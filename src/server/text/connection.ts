@@ -5,7 +5,7 @@ import { monotonicMs } from '../../platform/real-time.ts'
 import type { TextReply } from '../../services/text/text-service.ts'
 import { encodeTextReply, type TextContent, type TextFrame, type TextMode } from '../../wire/text.ts'
 import type { SentResponse, Service } from '../net/service.ts'
-import { isGet, isPut, TextCommandRunner } from './command-runner.ts'
+import { kindOf, TextCommandRunner } from './command-runner.ts'
 
 /** Calls `onGone` if the client disconnects while a command waits. Returns the function that ends the watch. */
 export type WatchClient = (onGone: () => void) => () => void
@@ -15,6 +15,8 @@ export type WatchClient = (onGone: () => void) => () => void
  * still expects the reply. A later end of input means that the client has disconnected.
  */
 const endOfInputMsMax = 250
+
+const replySizes = { put: 'small', accept: 'small', get: 'medium', take: 'medium', other: 'large' } as const
 
 /** One connected client of the text protocol. */
 export interface ServedClient {
@@ -35,7 +37,7 @@ export function textService(clientOf: (connection: ConnectionContext) => ServedC
   return {
     isUnauthenticated: connection => visitOf(connection).client.isUnauthenticated ?? false,
     closeReason: connection => visitOf(connection).client.closeReason ?? null,
-    responseSize: ({ content }) => (isPut(content) ? 'small' : isGet(content) ? 'medium' : 'large'),
+    responseSize: ({ content }) => replySizes[kindOf(content) ?? 'other'],
     async respond({ mode, content }, connection) {
       const { client, turns } = visitOf(connection)
       const reply = await turns.run(content, count => client.run(content, onGone => watch(connection, onGone), count))
@@ -44,7 +46,8 @@ export function textService(clientOf: (connection: ConnectionContext) => ServedC
   }
 }
 
-function watch({ signal }: ConnectionContext, onGone: () => void): () => void {
+function watch({ signal, isOpen }: ConnectionContext & { isOpen?: boolean }, onGone: () => void): () => void {
+  if (isOpen === false) onGone()
   const beganMs = monotonicMs()
   const onEnd = () => monotonicMs() - beganMs > endOfInputMsMax && onGone()
   signal.addEventListener('abort', onEnd)

@@ -26,7 +26,7 @@ import { LongPolls } from '../net/long-polls.ts'
 import type { TlsCredentials } from '../tls/credentials.ts'
 import { TlsHandshaker } from '../tls/handshake.ts'
 import { TextProtocolSession } from './authentication.ts'
-import { getsAtOnceMax } from './command-runner.ts'
+import { commandsAtOnceMax, getsAtOnceMax } from './command-runner.ts'
 import { textService, type WatchClient } from './connection.ts'
 import { messageBytesLimit, TextWebSockets } from './web-sockets.ts'
 
@@ -78,7 +78,7 @@ export class TextServer {
     server.#listener = await Listener.open({
       ...options,
       tls: tls === null ? null : new TlsHandshaker(tls, new RateLimitedLog(log, clock), options.authenticationLog),
-      limits: { ...limits, pendingMax: { ...limits.pendingMax, medium: getsAtOnceMax } },
+      limits: { ...limits, pendingMax: { ...limits.pendingMax, small: commandsAtOnceMax, medium: getsAtOnceMax } },
       name: 'text',
       portOption: 'text-port',
       advertise: null,

@@ -12,14 +12,13 @@ import type { RateLimitedLog } from '../logging/log.ts'
 import type { ConnectionLimits } from '../net/connection-limits.ts'
 import { ConnectionTimeoutChecker } from '../net/sweeper.ts'
 import { type UnauthenticatedConnection, UnauthenticatedConnections } from '../net/unauthenticated.ts'
-import { TextCommandRunner } from './command-runner.ts'
+import { commandsAtOnceMax, TextCommandRunner } from './command-runner.ts'
 import type { ServedClient } from './connection.ts'
 
 /** The maximum message size. A message stays in memory, in several copies, until it has its reply. */
 export const messageBytesLimit = 1024 * 1024
 
-/** Limits for one socket: commands without a reply yet, and reply bytes that the client has not read. */
-const inFlightMax = 64
+/** Limits for one socket: bytes of commands without a reply yet, and reply bytes that the client has not read. */
 const inFlightBytesMax = 1024 * 1024
 const unreadBytesMax = 1024 * 1024
 /** The limit on unauthenticated WebSockets. The HTTP port allows 256, and authenticated clients need some of them. */
@@ -104,6 +103,8 @@ class TextWebSocket {
   readonly #client: ServedClient
   readonly #options: WebSocketsOptions
   readonly #turns = new TextCommandRunner()
+  /** Commands that overlap may end in any order, so each reply waits for the one before. */
+  #lastReply: Promise<void> | null = null
   #inFlight = 0
   #inFlightBytes = 0
   #isPaused = false
@@ -168,10 +169,12 @@ class TextWebSocket {
     this.#inFlight++
     this.#inFlightBytes += bytes.length
     this.#pace()
-    this.#turns
-      .run(content, count => this.#whenRead(() => this.#client.run(content, onGone => this.#watch(onGone), count)))
+    const reply = this.#turns.run(content, count =>
+      this.#whenRead(() => this.#client.run(content, onGone => this.#watch(onGone), count)),
+    )
+    this.#lastReply = Promise.all([reply, this.#lastReply])
       .then(
-        ({ text, settled }) => {
+        ([{ text, settled }]) => {
           if (this.#socket.readyState !== this.#socket.OPEN) return settled?.(false)
           this.#socket.send(text, error => {
             settled?.(!error)
@@ -223,7 +226,7 @@ class TextWebSocket {
   #pace(): void {
     if (this.#onEmpty !== null) return
     const isFull =
-      this.#inFlight >= inFlightMax ||
+      this.#inFlight >= commandsAtOnceMax ||
       this.#inFlightBytes >= inFlightBytesMax ||
       this.#socket.bufferedAmount >= unreadBytesMax
     this.#setPaused(isFull)

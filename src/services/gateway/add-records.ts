@@ -11,7 +11,7 @@ import { delayHeader } from '../../wire/queue-frames.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import type { IdRule } from '../queues/model/found-job.ts'
 import { type JobOptions, withJobOptions } from '../queues/model/job-options.ts'
-import type { NewRecord, Produced } from './new-records.ts'
+import type { NewRecord } from './new-records.ts'
 
 export interface AddedRecord extends NewRecord, JobOptions {
   /** If omitted, the key determines the partition. All keyless records of a call go to the same partition. */
@@ -86,7 +86,13 @@ export interface BatchWriter {
 /** The gateway's operations that `plainWriter` needs. */
 interface Producing {
   partitionFor(topic: Topic, key: Buffer | null): number
-  produce(topic: string, partition: number, records: readonly NewRecord[]): Promise<Done<Produced>>
+  readonly shared: {
+    produce(
+      topic: Topic,
+      partition: number,
+      records: readonly NewRecord[],
+    ): Promise<Done<{ readonly baseOffset: number }>>
+  }
 }
 
 /** Maximum size of a record's lengths, deltas, attributes and header count. */
@@ -132,7 +138,7 @@ export function plainWriter(gateway: Producing, topic: Topic): BatchWriter {
     reservedBytes: 0,
     partitionFor: key => gateway.partitionFor(topic, key),
     async write(partition, batch) {
-      const done = await gateway.produce(topic.name, partition, batch)
+      const done = await gateway.shared.produce(topic, partition, batch)
       if (done.error !== 'NONE') return done
       return { error: 'NONE', places: batch.map((_, at) => ({ partition, offset: done.baseOffset + at })) }
     },

@@ -49,6 +49,7 @@ import {
   type Once,
   plainWriter,
 } from './add-records.ts'
+import { SharedBatches } from './append-batcher.ts'
 import { describeGroup } from './group-view.ts'
 import type { PartitionView } from './leader-offsets.ts'
 import type { NewRecord, Produced } from './new-records.ts'
@@ -79,6 +80,7 @@ const registered = { 'tidelog.segment.writer': 'rotate', 'tidelog.segment.record
 const turnsMax = 10_000
 
 export class Gateway {
+  readonly shared = new SharedBatches(this)
   readonly #deps: GatewayDeps
   readonly #principal: string
   /** Round-robin state: for each topic, the partition that received the last keyless records. */
@@ -305,6 +307,8 @@ export class Gateway {
     const records = clock.calendar?.isMoved() ? given.map(record => delayedUntilAt(record, clock.nowMs())) : given
     if (!deduplicator.isFor(records, once))
       return addRecords(plainWriter(this, found.topic), found.topic, records, clock.nowMs())
+    // These records must not overtake earlier ones.
+    this.shared.flush()
     try {
       return await deduplicator.add(found.topic, records, once, groupId)
     } catch (error) {

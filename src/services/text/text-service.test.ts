@@ -92,7 +92,7 @@ function changed({ node: { broker, engine } }: Rig, change: (gateway: Gateway) =
   const changes = change(gateway)
   const get = (_target: Gateway, name: keyof Gateway) =>
     changes[name] ??
-    (name === 'queueDeps' || name === 'handles' || name === 'schedules' || name === 'schemaWork'
+    (name === 'queueDeps' || name === 'handles' || name === 'schedules' || name === 'schemaWork' || name === 'shared'
       ? gateway[name]
       : gateway[name].bind(gateway))
   const { nodeId, clusterId } = engine

@@ -70,7 +70,7 @@ export class TextService {
 
   /**
    * Executes a command. A `PUT` takes its place in the topic's order during this call, so one client's `PUT`s may run
-   * concurrently. For any other command, the caller must first wait for the client's earlier commands. `client` is the
+   * concurrently. The caller decides which other commands wait for the client's earlier ones. `client` is the
    * gateway with the client's ACLs and quotas. `signal` ends the wait of a `TAKE`. `count` says how often in a
    * row the client has sent this `GET`; the reply may serve some of the others too.
    */
@@ -206,7 +206,11 @@ export class TextService {
 
 async function put(gateway: Gateway, name: string, payload: string): Promise<TextReply> {
   if (newTopicNameProblem(name) !== null) return noName
-  const done = await gateway.produce(name, null, [{ value: Buffer.from(payload) }])
+  const finding = gateway.authorized(accessRules.produce, name)
+  const found = finding instanceof Promise ? await finding : finding
+  if (found.error !== 'NONE') return errorOf(found, name)
+  const partition = gateway.partitionFor(found.topic, null)
+  const done = await gateway.shared.produce(found.topic, partition, [{ value: Buffer.from(payload) }])
   return done.error === 'NONE' ? ok : errorOf(done, name)
 }
 

@@ -1,6 +1,7 @@
 /** The routes that produce records and work on queues. docs/http.md guarantees their formats. */
 
 import type { Schema } from '../../../base/json-schema.ts'
+import { setImmediate } from '../../../platform/real-time.ts'
 import type { SharedQuota } from '../../../services/gateway/gateway.ts'
 import { contentToJson } from '../../../services/queues/dedup/marks.ts'
 import type { Acknowledgement, TakenRecord } from '../../../services/queues/model/api.ts'
@@ -52,6 +53,9 @@ function controlRoute(control: Control) {
   })
 }
 
+/** Resolves when the event loop has read all sockets that are ready, so that their records share batches. */
+let arrivals: Promise<void> | undefined
+
 async function produce(
   { records, once, group }: BodyOf<'records'>,
   { gateway, name, bodyBytes }: WriteCall,
@@ -59,7 +63,14 @@ async function produce(
   if (once !== undefined && !/^[\w-]{16,64}$/.test(once.client))
     throw wrongField('once.client', 'must have 16 to 64 letters, digits, - or _')
   gateway.charge('producer_byte_rate', bodyBytes)
-  const { places, refusal, basis, stored } = await gateway.addRecords(name, records, once, group)
+  // Records with `once` share no batch, and wait only to keep their order.
+  if (once === undefined) {
+    arrivals ??= new Promise<void>(setImmediate).then(() => {
+      arrivals = undefined
+    })
+  }
+  const add = () => gateway.addRecords(name, records, once, group)
+  const { places, refusal, basis, stored } = await (arrivals?.then(() => gateway.timed(add)) ?? add())
   if (refusal === null)
     return { status: 200, body: { records: places, stored, basis }, logged: { records: places.length } }
   if (refusal.error === 'STALE_MEMBER_EPOCH') {

@@ -1,16 +1,18 @@
-/** A client that sends many `GET`s at once, to a node that does not have the cursor. */
+/** A client that sends many commands at once, to a node that does not have the cursor of `GET`. */
 import assert from 'node:assert/strict'
 import { connect } from 'node:net'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { pino } from 'pino'
 import { offset } from '../../base/ids.ts'
+import type { ConnectionContext } from '../../broker/request/context.ts'
 import { passing, ScriptedBrokers } from '../../broker/testing/scripted-brokers.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Authenticator } from '../../security/authentication.ts'
 import { AuthenticationLog } from '../logging/authentication-log.ts'
 import { defaultLimits } from '../net/connection-limits.ts'
 import { TextCommandRunner } from './command-runner.ts'
+import { textService } from './connection.ts'
 import { TextServer } from './server.ts'
 
 async function scene(values: readonly (string | Buffer)[]) {
@@ -93,4 +95,54 @@ test('pipelined GETs take no further large record until the client has read the 
     assert.equal(taken, i + 1)
     settled?.(true)
   }
+})
+
+test('pipelined ACCEPTs and waiting TAKEs overlap, and any other command waits for all before it', async () => {
+  const runner = new TextCommandRunner()
+  const running = new Map<string, () => void>()
+  const steps = [
+    ['PUT t a', 'PUT t b'],
+    ['ACCEPT t g 1', 'TAKE t g 1000', 'ACCEPT t g 2'],
+    ['TAKE t g 2000'],
+    ['RELEASE t g 3'],
+    ['TAKE t g 3000', 'ACCEPT t g 4'],
+    ['TAKE t 1000'],
+    ['ACCEPT t g 5'],
+    ['TAKE t g 1'],
+    ['PUT t c'],
+    ['ACCEPT t g 6'],
+  ]
+  for (const text of steps.flat())
+    void runner.run({ text }, () => new Promise(resolve => running.set(text, () => resolve({ text: 'OK' }))))
+  for (const step of steps) {
+    await setImmediate()
+    assert.deepEqual([...running.keys()], step)
+    for (const finish of running.values()) finish()
+    running.clear()
+  }
+})
+
+test('pipelined TAKEs and ACCEPTs finish each job once', async () => {
+  await using one = await scene(['a', 'b', 'c'])
+  const taken = await one.say(times(3, 'TAKE t workers 5000'))
+  assert.deepEqual(
+    taken.map(reply => reply.split(' ')[3]),
+    ['a', 'b', 'c'],
+  )
+  const accepts = taken.map(reply => `ACCEPT t workers ${reply.split(' ')[1]}`)
+  const replies = await one.say([...accepts, ...accepts, 'TAKE t workers'])
+  assert.deepEqual(replies, [...times(3, 'OK'), ...times(3, 'ERR lock lost'), 'EMPTY'])
+})
+
+test('a TAKE that is still queued when its connection closes does not wait for a job', async () => {
+  let isGone = false
+  const service = textService(() => ({
+    async run(_content, watch) {
+      watch(() => (isGone = true))()
+      return { text: 'EMPTY' }
+    },
+  }))
+  const closed = { isOpen: false, signal: AbortSignal.abort() } as unknown as ConnectionContext
+  await service.respond({ mode: 'lines', length: 0, content: { text: 'TAKE t g 5000' } }, closed)
+  assert.ok(isGone)
 })

@@ -8,12 +8,12 @@
  * a batch with records that the log would accept. A batch never exceeds a segment's record limit, because segments roll
  * only between batches.
  */
-import { queueMicrotask } from '../base/fake-timers.ts'
-import type { TopicSettings } from '../config/topic-settings.ts'
-import type { Done } from '../engine/api/refusals.ts'
-import { sizeOf } from '../services/gateway/add-records.ts'
-import type { NewRecord } from '../services/gateway/new-records.ts'
-import { orThrow } from './failure.ts'
+import { queueMicrotask } from '../../base/fake-timers.ts'
+import type { TopicSettings } from '../../config/topic-settings.ts'
+import type { Done } from '../../engine/api/refusals.ts'
+import type { Topic } from '../../engine/api/storage.ts'
+import { sizeOf } from './add-records.ts'
+import type { NewRecord } from './new-records.ts'
 
 /**
  * A record above this size is sent in a batch of its own: it gains nothing from batching, and would have to be copied
@@ -24,28 +24,74 @@ const turnBytesMax = 256 << 10
 /** A generous estimate of a batch's size without its records. */
 const batchOverheadBytes = 100
 
-/** Appends records as one batch, starting the append before it returns. Resolves with the first offset or an error. */
-type Send = (records: readonly NewRecord[]) => Promise<Done<{ readonly baseOffset: number }>>
+type Sent = Done<{ readonly baseOffset: number }>
+/** Appends records as one batch, starting the append before it returns. */
+type Send = (records: readonly NewRecord[]) => Promise<Sent>
+/** What the caller gets whose first record is at this position in a batch. It may throw. */
+type ResultOf<Result> = (sent: Sent, at: number) => Result
 type Settings = Pick<TopicSettings, 'maxMessageBytes' | 'segmentRecords'>
 
-interface Waiting {
+interface Producing {
+  produce(topic: string, partition: number, records: readonly NewRecord[], keepsTrying?: () => boolean): Promise<Sent>
+}
+
+interface Waiting<Result> {
   readonly record: NewRecord
-  readonly resolve: (offset: number) => void
+  readonly resolve: (result: Result) => void
   readonly reject: (error: unknown) => void
 }
 
-export class AppendBatcher {
-  readonly #send: Send
-  readonly #settings: () => Settings
-  #waiting: Waiting[] = []
-  #bytes = 0
+/** The batchers of one gateway. A partition has one only until the end of the tick. */
+export class SharedBatches {
+  readonly #gateway: Producing
+  readonly #open = new Map<string, AppendBatcher<Sent>>()
 
-  constructor(send: Send, settings: () => Settings) {
-    this.#send = send
-    this.#settings = settings
+  constructor(gateway: Producing) {
+    this.#gateway = gateway
   }
 
-  append(record: NewRecord): Promise<number> {
+  /** Like `Gateway.produce`, but a single record may share its batch. Offsets follow the order of the calls. */
+  produce(topic: Topic, partition: number, records: readonly NewRecord[], keepsTrying?: () => boolean): Promise<Sent> {
+    const { id, name, settings } = topic
+    const key = `${id} ${partition}`
+    let batcher = this.#open.get(key)
+    if (batcher === undefined) {
+      const maxMessageBytes = Math.min(settings.maxMessageBytes, settings.segmentBytes)
+      batcher = new AppendBatcher(
+        batch => this.#gateway.produce(name, partition, batch, keepsTrying),
+        () => ({ maxMessageBytes, segmentRecords: settings.segmentRecords }),
+        (sent, at) => (sent.error === 'NONE' ? { error: 'NONE', baseOffset: sent.baseOffset + at } : sent),
+      )
+      if (this.#open.size === 0) queueMicrotask(() => this.flush())
+      this.#open.set(key, batcher)
+    }
+    const [only] = records
+    // The topic must not refuse a record for its neighbor's schema id, or a tombstone because it is too full for values.
+    const mayShare = records.length === 1 && only?.value != null && settings.schemaValidation === null
+    return mayShare ? batcher.append(only) : batcher.appendAll(records)
+  }
+
+  flush(): void {
+    for (const batcher of this.#open.values()) batcher.flush()
+    this.#open.clear()
+  }
+}
+
+/** The appends to one partition. */
+export class AppendBatcher<Result> {
+  readonly #send: Send
+  readonly #settings: () => Settings
+  readonly #resultOf: ResultOf<Result>
+  #waiting: Waiting<Result>[] = []
+  #bytes = 0
+
+  constructor(send: Send, settings: () => Settings, resultOf: ResultOf<Result>) {
+    this.#send = send
+    this.#settings = settings
+    this.#resultOf = resultOf
+  }
+
+  append(record: NewRecord): Promise<Result> {
     const bytes = sizeOf(record)
     if (bytes > waitingRecordBytesMax || record.timestampMs !== undefined) return this.appendAll([record])
     if (!this.#takes(record, bytes)) this.flush()
@@ -55,9 +101,9 @@ export class AppendBatcher {
   }
 
   /** Appends the records as a separate batch, after all earlier appends. */
-  async appendAll(records: readonly NewRecord[]): Promise<number> {
+  async appendAll(records: readonly NewRecord[]): Promise<Result> {
     this.flush()
-    return orThrow(await this.#send(records)).baseOffset
+    return this.#resultOf(await this.#send(records), 0)
   }
 
   /** Sends the waiting records as one batch. */
@@ -70,9 +116,8 @@ export class AppendBatcher {
       done => {
         for (const [i, { resolve, reject }] of waiting.entries()) {
           try {
-            resolve(orThrow(done).baseOffset + i)
+            resolve(this.#resultOf(done, i))
           } catch (error) {
-            // `orThrow` runs once per record, so that each caller gets its own error object.
             reject(error)
           }
         }
