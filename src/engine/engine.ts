@@ -36,7 +36,7 @@ import { recoverReplicas } from '../node/replicas-on-disk.ts'
 import { SnapshotDisk } from '../restore/backup/snapshot-disk.ts'
 import { damagedLogText, noteDamage, termLimitOf, withDamage } from '../restore/damaged-log.ts'
 import { watchDiscardedMetadata } from '../restore/from-backups/discarded-metadata.ts'
-import { RestoreSettler } from '../restore/from-backups/settler.ts'
+import { SettlerDriver } from '../restore/from-backups/settler-driver.ts'
 import { knownAtStart, needsSnapshotAtStop } from '../restore/metadata-at-start.ts'
 import { afterLostJournal, afterLostSeal, beginGenerationIfNeeded, noteSegmentId } from '../restore/new-generation.ts'
 import { DisasterRecovery } from '../restore/recover/recovery.ts'
@@ -80,7 +80,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   readonly brokerConfigs = new BrokerConfigStore(this.metadata)
   readonly groupConfigs = new GroupConfigStore(this.metadata)
   readonly recovery: DisasterRecovery
-  readonly restore: RestoreSettler
+  readonly restore: SettlerDriver
   /** Null for a standalone node. */
   readonly clusterClock: ClusterClock | null
   readonly #news = new ClusterEventReporter(event => {
@@ -193,7 +193,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
       noteOlder: () => this.#disk?.noteOlder(),
       fail: error => this.#fail(error),
     })
-    this.restore = new RestoreSettler({
+    this.restore = new SettlerDriver({
       ...this.#lossDeps,
       clock,
       store,

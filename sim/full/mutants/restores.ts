@@ -30,9 +30,9 @@ export const restoreMutants: readonly NodesMutant[] = [
     'a restored node drops its replicas before the partition is settled',
     1,
     ['lost', 'never healthy'],
-    'restore/from-backups/settler.ts',
+    'restore/from-backups/settler-driver.ts',
     'node.partitions.release(all, [])',
-    'for (const id of all) this.#release(id)',
+    'core.begin([]); for (const id of all) node.partitions.release([id], unusedReplicas(node, id))',
   ),
   restoreMutant(
     'a restore keeps a compacted segment whose replacing values are lost',

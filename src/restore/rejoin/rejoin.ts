@@ -2,7 +2,7 @@
  * Assigns a new disk id to a data directory that the cluster refuses, and keeps its files
  * (decision 12). No vote, acknowledgement or replica under the old disk id
  * counts for the new one. At its first start the node offers the cluster the data that no other node has
- * (`recovery/take-back.ts`).
+ * (`take-back.ts`).
  */
 
 import { TidelogError } from '../../base/errors.ts'
