@@ -36,7 +36,7 @@ export const restoreMutants: readonly NodesMutant[] = [
   ),
   restoreMutant(
     'a restore keeps a compacted segment whose replacing values are lost',
-    16,
+    75,
     ['lost'],
     'restore/from-backups/cover.ts',
     'base < promisedEnd ? (compaction?.reach ?? 0) : 0',
@@ -44,7 +44,7 @@ export const restoreMutants: readonly NodesMutant[] = [
   ),
   restoreMutant(
     'a restore gives up records from before the earliest backup without a report',
-    47,
+    54,
     ['unreported loss'],
     'restore/from-backups/plan.ts',
     ': !gap.breaksPromise',
@@ -52,7 +52,7 @@ export const restoreMutants: readonly NodesMutant[] = [
   ),
   restoreMutant(
     'a restore keeps the trim of a coordinator’s log without its rewrite',
-    36,
+    124,
     ['lost offset'],
     'restore/from-backups/plan.ts',
     'layouts.find(isWhole) ?? (layouts.at(-1) as Layout)',
@@ -60,7 +60,7 @@ export const restoreMutants: readonly NodesMutant[] = [
   ),
   restoreMutant(
     'a restore leaves an open segment that ends below the log start offset',
-    94,
+    105,
     ['never healthy'],
     'restore/from-backups/plan.ts',
     'if (open === null || !this.#mayClose) return false',
@@ -68,7 +68,7 @@ export const restoreMutants: readonly NodesMutant[] = [
   ),
   restoreMutant(
     'a restore starts the log at the beginning of its first segment',
-    21,
+    74,
     ['trimmed record shows'],
     'restore/from-backups/plan.ts',
     ': this.#backups.newestStart',
