@@ -158,7 +158,7 @@ test('cancelling or retrying one job in the console leaves the other jobs unchan
   await rowOf(page, '"unwanted"').waitFor({ state: 'detached' })
 
   await button(page, 'Cancel partition 0, offset 3').click()
-  await broker.withGateway(gateway => queuesOf(gateway).cancelJob('mail', 'mail', { partition: 0, offset: 3 }))
+  await broker.withGateway(gateway => queuesOf(gateway).cancel('mail', { topic: 'mail', partition: 0, offset: 3 }))
   await confirm(page, 'Cancel job')
   await page.getByText('The job is already finished or cancelled.').waitFor()
   await confirm(page, 'Keep job')

@@ -41,7 +41,7 @@ export async function retryHalfway(ground: QueueContext): Promise<void> {
       describe: request => leaders.describe(request),
       lock: request => leaders.lock(request),
       retry: request => leaders.retry(request),
-      change: (api, request) => leaders.change(api, request),
+      changeJobs: (queue, change) => leaders.changeJobs(queue, change),
       acknowledge: async () => {
         ground.count('retries that ended halfway')
         return null
@@ -89,7 +89,7 @@ export async function pauseAndCancel(ground: QueueContext, prng: Prng): Promise<
     const { partition, offset: delivered } = ground.oracle.deliveries.at(-1) ?? { partition: 0, offset: 0 }
     const place = { partition, offset: delivered + prng.between(0, 6) }
     const done = await ground.throughGateway('cancel', gateway =>
-      queuesOf(gateway).cancelJob(groupId, jobsTopic, place),
+      queuesOf(gateway).cancel(groupId, { topic: jobsTopic, ...place }),
     )
     const outcome = done?.error === 'NONE' ? done.outcome : 'not known'
     ground.count(`cancel: ${outcome}`)

@@ -27,6 +27,8 @@ import { parsePageCursor } from './model/api.ts'
 import { type QueueService, queuesOf } from './service.ts'
 import { shownJob } from './shown-job.ts'
 
+type ChangeRequest = Body<typeof changeJobApi.request>
+
 const jobsPerPageMax = 500
 
 const failed = (error: KafkaErrorName) => ({ errorCode: kafkaErrors[error], message: 'The request failed.' })
@@ -55,20 +57,18 @@ export function queueToolHandlers(gatewayOf: (connection: ConnectionContext) => 
       (error, { groupIds }) => ({ groups: groupIds.map(groupId => ({ groupId, ...failed(error), partitions: [] })) }),
     ),
     serve(retryDeadLettersApi, (queues, { groupId }) => queues.retry(groupId)),
-    serve(retryDeadJobApi, (queues, { groupId, ...job }) => queues.retry(groupId, { job })),
-    serve(discardDeadJobsApi, (queues, { groupId, topic, id, olderThanMs, ...position }) =>
-      queues.discard(
-        groupId,
-        topic === null ? { olderThanMs } : { job: { topic, ...(id === null ? position : { id }) } },
-      ),
+    serve(discardDeadJobsApi, (queues, { groupId, topic, olderThanMs, ...job }) =>
+      queues.discard(groupId, topic === null ? { olderThanMs } : { job: jobOf({ ...job, topic }) }),
     ),
-    serve(cancelJobApi, (queues, { groupId, topic, ...position }) => queues.cancelJob(groupId, topic, position)),
     serve(pauseQueueApi, (queues, { groupId, isPaused }) =>
       isPaused ? queues.pause(groupId) : queues.resume(groupId),
     ),
     serve(listQueueJobsApi, listJobs),
     serve(showJobApi, showJob),
     serve(changeJobApi, changeJob),
+    // Only the command line of 0.9.0 sends these two.
+    serve(cancelJobApi, (queues, job) => changeJob(queues, { ...job, id: null, change: 'cancel' })),
+    serve(retryDeadJobApi, (queues, job) => changeJob(queues, { ...job, id: null, change: 'retry' })),
   ]
 }
 
@@ -108,11 +108,15 @@ async function showJob(queues: QueueService, { groupId, topic, id }: Body<typeof
   }
 }
 
-async function changeJob(queues: QueueService, request: Body<typeof changeJobApi.request>) {
-  const { groupId, topic, partition, offset, id, change } = request
-  const job = id === null ? { topic, partition, offset } : { topic, id }
-  if (change === 'retry') return { outcome: '', ...(await queues.retry(groupId, { job })) }
-  if (change === 'cancel' || change === 'promote')
-    return { retried: 0, skipped: 0, ...(await queues[change](groupId, job)) }
+async function changeJob(queues: QueueService, request: ChangeRequest) {
+  const { groupId, change } = request
+  const job = jobOf(request)
+  const none = { outcome: '', retried: 0, skipped: 0 }
+  if (change === 'retry') return { ...none, ...(await queues.retry(groupId, { job })) }
+  if (change === 'cancel' || change === 'promote') return { ...none, ...(await queues[change](groupId, job)) }
   return { error: 'INVALID_REQUEST', message: 'A change is cancel, promote or retry.' } satisfies Refused
+}
+
+function jobOf({ topic, partition, offset, id }: Omit<ChangeRequest, 'groupId' | 'change'>) {
+  return id === null ? { topic, partition, offset } : { topic, id }
 }

@@ -20,7 +20,7 @@ import { keyHash } from '../../queues/key-order.ts'
 import { isOwnLetterTopic } from '../../security/own-letter-topics.ts'
 import { kafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { QueueLeaderRouter } from './leaders/leader-router.ts'
-import { cancelApi, withAction } from './leaders/messages.ts'
+import { withAction } from './leaders/messages.ts'
 import type { JobAddress, JobPosition, Retried, TakenRecord } from './model/api.ts'
 import type { JobHandles } from './node/job-handles.ts'
 import { replacedAmong } from './replaced-jobs.ts'
@@ -29,7 +29,7 @@ export interface DeadLetterRetryDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly store: QueueStore
-  readonly leaders: Pick<QueueLeaderRouter, 'describe' | 'lock' | 'retry' | 'acknowledge' | 'change'>
+  readonly leaders: Pick<QueueLeaderRouter, 'describe' | 'lock' | 'retry' | 'acknowledge' | 'changeJobs'>
   readonly handles: Pick<JobHandles, 'find'>
   /** The letters are handled without requeuing their jobs. */
   readonly discards: boolean
@@ -147,9 +147,11 @@ export class DeadLetterRetry {
     if (failed !== null) return failed
     for (const [partition, some] of Map.groupBy(letters, letter => letter.partition)) {
       const offsets = some.map(({ offset }) => offset)
-      const request = { ...this.#letterQueues, partition, offsets, cancels: true, superseded: [], running: false }
-      const notStored = failureIn(await this.#deps.leaders.change(cancelApi, request))
-      if (notStored !== null) return notStored
+      const done = await this.#deps.leaders.changeJobs(
+        { ...this.#letterQueues, partition },
+        { to: 'cancelled', offsets },
+      )
+      if (done.error !== 'NONE') return done
     }
     return null
   }

@@ -25,7 +25,7 @@ import { acknowledgeJobs, bytesOf, done, readable, takeJobs } from './deliveries
 import { pageOfHistory } from './history.ts'
 import { pageBytesMax } from './leaders/job-lists.ts'
 import { byLeader } from './leaders/leader-router.ts'
-import { cancelApi, jobStates, promoteApi, unpackHeaders } from './leaders/messages.ts'
+import { unpackHeaders } from './leaders/messages.ts'
 import { clearQueue, pageOfJobs } from './many-jobs.ts'
 import { checkQueueGroup, type QueueInfo, refuseWrongGroup } from './missing-queues.ts'
 import type { DescribedQueue, JobList } from './model/api.ts'
@@ -132,8 +132,8 @@ export class QueueService {
   }
 
   /**
-   * Cancels a job by its id or position, or all jobs with an id. First checks the group, because a client that has left
-   * out the group may name the wrong one.
+   * Cancels a job by its id or position, or all jobs with an id. Resolves when that is durable. Needs READ on the group
+   * and on the topic. First checks the group, because a client that has left it out may name the wrong one.
    */
   cancel(groupId: string, job: BodyOf<'cancel'>): Result<'cancel'> {
     return this.#gateway.withContext(
@@ -271,13 +271,6 @@ export class QueueService {
     return this.#retriedAmong(groupId, letterTopic, partition, offsets).catch(this.#deps.failed)
   }
 
-  /**
-   * Cancels a job that no worker has locked. Resolves when that is durable. Needs READ on the group and on the topic.
-   */
-  cancelJob(groupId: string, topic: string, job: JobPosition): Result<'cancel'> {
-    return this.#cancelOrPromote('cancelled', groupId, topic, job).catch(this.#deps.failed)
-  }
-
   /** Lists jobs by partition and offset. Needs DESCRIBE on the group and READ on the topic. */
   async list(groupId: string, topic: string, page: JobPage): Promise<Done<JobList>> {
     const listed = await this.#list(groupId, topic, page, false).catch(this.#deps.failed)
@@ -373,18 +366,10 @@ export class QueueService {
     const found =
       this.#refuseGroup(accessRules.describeGroups, groupId) ?? (await reader.authorized(topicRules.read, name))
     if (found.error !== 'NONE') return found
-    const request = {
-      groupId: retryGroupPrefix + groupId,
-      topicId: found.topic.id,
-      partition,
-      offsets,
-      cancels: false,
-      superseded: [],
-      running: false,
-    }
-    const response = await this.#deps.leaders.change(cancelApi, request)
-    const retried = offsets.filter((_, i) => jobStates[response?.states[i] ?? 0] === 'finished')
-    return failureIn(response) ?? ({ error: 'NONE', offsets: new Set(retried) } as const)
+    const queue = { groupId: retryGroupPrefix + groupId, topicId: found.topic.id, partition }
+    const had = await this.#deps.leaders.changeJobs(queue, { to: 'unchanged', offsets })
+    if (had.error !== 'NONE') return had
+    return { error: 'NONE', offsets: new Set(offsets.filter((_, i) => had.states[i] === 'finished')) } as const
   }
 
   async #cancelOrPromote<To extends 'cancelled' | 'promoted'>(
@@ -394,7 +379,6 @@ export class QueueService {
     job: JobPosition,
     running = false,
   ): Promise<Done<{ readonly outcome: To | 'locked' | 'finished' | 'unknown' }>> {
-    const { leaders } = this.#deps
     const found = isValidPosition(job) ? await readable(this.#gateway, groupId, name) : invalidPosition
     if (found.error !== 'NONE') return found
     const { partition, offset } = job
@@ -402,18 +386,12 @@ export class QueueService {
     if (refusal !== null) return refusal
     if (partition >= found.topic.partitions.length) return { error: 'NONE', outcome: 'unknown' }
     const queue = { groupId, topicId: found.topic.id, partition }
-    const response = await (to === 'promoted'
-      ? leaders.change(promoteApi, { ...queue, offset })
-      : leaders.change(cancelApi, { ...queue, offsets: [offset], cancels: true, superseded: [], running }))
-    const state = jobStates[(response && 'state' in response ? response.state : response?.states[0]) ?? 0] ?? 'unread'
+    const had = await this.#deps.leaders.changeJobs(queue, { to, offsets: [offset], running })
+    if (had.error !== 'NONE') return had
+    const [state = 'unread'] = had.states
     if (state === 'waiting' || (running && state === 'locked'))
       this.#gateway.audit({ event: `job ${to}`, group: groupId, topic: name })
-    return (
-      failureIn(response) ?? {
-        error: 'NONE',
-        outcome: state === 'waiting' ? to : state === 'unread' ? 'unknown' : state,
-      }
-    )
+    return { error: 'NONE', outcome: state === 'waiting' ? to : state === 'unread' ? 'unknown' : state }
   }
 
   async #refuseIfNoQueue(groupId: string, { id, name }: Topic): Promise<Refused | null> {

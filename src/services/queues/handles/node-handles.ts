@@ -12,7 +12,6 @@ import { readBatchHeader } from '../../../wire/record-batch.ts'
 import { contentToJson, idKeyOf } from '../dedup/marks.ts'
 import type { OlderJob, UnfinishedJobs } from '../dedup/unfinished-jobs.ts'
 import { byLeader } from '../leaders/leader-router.ts'
-import { cancelApi, jobStates } from '../leaders/messages.ts'
 import type { Acknowledgement, JobPosition } from '../model/api.ts'
 import { isUnfinished, progressBytesMax, resultBytesMax } from '../model/found-job.ts'
 import type { Found, JobHandles, ReportedReceipt } from '../node/job-handles.ts'
@@ -80,23 +79,18 @@ export class HandleSubsystem implements Subsystem, UnfinishedJobs, JobHandles {
   ): ReturnType<UnfinishedJobs['cancel']> {
     const cancelling = Array.from(
       Map.groupBy(jobs, job => job.partition),
-      async ([partition, some]) => {
+      ([partition, some]) => {
         const offsets = some.map(({ offset }) => offset)
         const superseded = some.flatMap(job => (job.isSuperseded ? job.offset : []))
-        return this.#queues.leaders.change(cancelApi, {
-          groupId,
-          topicId,
-          partition,
-          offsets,
-          cancels: true,
-          superseded,
-          running,
-        })
+        return this.#queues.leaders.changeJobs(
+          { groupId, topicId, partition },
+          { to: 'cancelled', offsets, superseded, running },
+        )
       },
     )
-    const responses = await Promise.all(cancelling)
-    const states = responses.flatMap(response => response?.states ?? []).map(state => jobStates[state] ?? 'unread')
-    return responses.map(failureIn).find(refusal => refusal !== null) ?? { error: 'NONE', states }
+    const all = await Promise.all(cancelling)
+    const states = all.flatMap(done => (done.error === 'NONE' ? done.states : []))
+    return all.find(done => done.error !== 'NONE') ?? { error: 'NONE', states }
   }
 
   async cancelAll(

@@ -93,7 +93,7 @@ test("a failed job's error is shown in the list of dead jobs, even after a leade
 const at = (offset: number, partition = 0) => ({ topic, partition, offset })
 
 async function cancel(world: QueueWorld, offset: number, partition = 0) {
-  return ok(await world.until(world.queues().cancelJob(groupId, topic, { partition, offset }))).outcome
+  return ok(await world.until(world.queues().cancel(groupId, at(offset, partition)))).outcome
 }
 
 test('cancelling a job in an unknown queue is refused, and does not create the queue', async () => {
@@ -104,11 +104,13 @@ test('cancelling a job in an unknown queue is refused, and does not create the q
   const gateway = gatewayOf(world, 2)
   const refusals = await world.until(
     Promise.all([
-      queuesOf(gateway).cancelJob('wrokers', topic, at(0)),
-      queuesOf(gateway).cancelJob(groupId, 'other', at(0)),
+      queuesOf(gateway).cancel('wrokers', at(0)),
+      queuesOf(gateway).cancel(groupId, { ...at(0), topic: 'other' }),
     ]),
   )
-  for (const refusal of refusals) assert.match('message' in refusal ? refusal.message : '', /has no queue/)
+  const [wrongGroup = '', wrongTopic = ''] = refusals.map(refusal => ('message' in refusal ? refusal.message : ''))
+  assert.match(wrongGroup, /has the queue workers\. No worker of the group wrokers has used it/)
+  assert.match(wrongTopic, /has no queue/)
   assert.equal((await world.until(queuesOf(gateway).describe('wrokers'))).error, 'GROUP_ID_NOT_FOUND')
 })
 

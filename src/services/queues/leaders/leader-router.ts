@@ -1,15 +1,29 @@
 /** Routes queue operations to partition leaders: by a direct call if this node leads, otherwise by a request. */
+
 import type { NodeId, TopicId } from '../../../base/ids.ts'
 import { durableMsMax } from '../../../broker/queues/queue-writes.ts'
 import type { QueueId } from '../../../coordinator/groups/share/queue-store.ts'
 import type { Answer, RequestForwarder } from '../../../engine/api/forward.ts'
+import { type Done, failureIn } from '../../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'
+import type { JobState } from '../../../queues/types.ts'
 import type { Api } from '../../../wire/api-keys.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
 import type { Body } from '../../../wire/messages/schema.ts'
 import type { Scrape } from '../model/api.ts'
-import { acknowledgeApi, describeApi, type LockResult, lockApi, retryApi, unpackLock, watchApi } from './messages.ts'
+import {
+  acknowledgeApi,
+  cancelApi,
+  describeApi,
+  jobStates,
+  type LockResult,
+  lockApi,
+  promoteApi,
+  retryApi,
+  unpackLock,
+  watchApi,
+} from './messages.ts'
 import type { GatewayQueueDelivery, LockRequest } from './receipt-delivery.ts'
 
 export interface QueueLeaderRouterDeps {
@@ -19,6 +33,16 @@ export interface QueueLeaderRouterDeps {
   readonly local: GatewayQueueDelivery
   readonly forwarder: RequestForwarder
 }
+
+type JobChange = {
+  /** Those of `offsets` that get no further attempt if they are locked. */
+  readonly superseded?: readonly number[]
+  /** Also cancels the locked jobs. */
+  readonly running?: boolean
+} & (
+  | { readonly to: 'cancelled' | 'unchanged'; readonly offsets: readonly number[] }
+  | { readonly to: 'promoted'; readonly offsets: readonly [number] }
+)
 
 type Request<A extends Api> = Body<A['request']>
 type PartitionRequest<A extends Api> = Request<A> & { readonly topicId: TopicId; readonly partition: number }
@@ -59,6 +83,18 @@ export class QueueLeaderRouter {
       request,
       durableChangeOptions,
     )
+  }
+
+  /** Returns the states that the jobs had. Every cancellation and promotion goes through here. */
+  async changeJobs(
+    queue: QueueId & { readonly groupId: string },
+    { to, offsets, superseded = [], running = false }: JobChange,
+  ): Promise<Done<{ readonly states: readonly JobState[] }>> {
+    const response = await (to === 'promoted'
+      ? this.change(promoteApi, { ...queue, offset: offsets[0] })
+      : this.change(cancelApi, { ...queue, offsets, cancels: to === 'cancelled', superseded, running }))
+    const states = response === null ? [] : 'state' in response ? [response.state] : response.states
+    return failureIn(response) ?? { error: 'NONE', states: states.map(state => jobStates[state] ?? 'unread') }
   }
 
   async lock(request: LockRequest): Promise<LockResult | null> {
