@@ -1,4 +1,5 @@
 /** A queue transport that calls a broker in this process directly. */
+
 import { type ErrorCode, TidelogError } from '../base/errors.ts'
 import { type FaultVerdict, injected } from '../broker/request/intercept.ts'
 import {
@@ -6,7 +7,7 @@ import {
   confirmationOf,
   type Delivery,
   type OutgoingRecord,
-  type ScheduledRecord,
+  type RecordContent,
   type Transport,
 } from '../clients/queue/transport.ts'
 import type { Done, Refused } from '../engine/api/refusals.ts'
@@ -17,6 +18,7 @@ import { kindOfRefusal, type RefusalKind } from '../services/gateway/refusal-kin
 import { addHeader } from '../services/queues/dedup/marks.ts'
 import type { TakenRecord, TakenRecords } from '../services/queues/model/api.ts'
 import { queuesOf, runControl } from '../services/queues/service.ts'
+import { copyJobOptions } from '../wire/job-options.ts'
 
 /** Runs `work` with the in-process API (`Gateway`) of a broker that is currently serving. */
 export type WithGateway = <T>(work: (gateway: Gateway) => Promise<T>, call: QueueCall<T>) => Promise<T>
@@ -76,7 +78,7 @@ export function embeddedTransport(withGateway: WithGateway): Transport {
     },
     async schedule(topic, name, timing, job) {
       const { nextMs } = await ask(callOf('schedule', null, { topic }), ({ schedules }) =>
-        schedules.set(topic, name, timing, contentOf(job)),
+        schedules.set(topic, name, timing, copyJobOptions(job, contentOf(job))),
       )
       return { nextMs }
     },
@@ -101,11 +103,8 @@ function errorOf({ error, message }: Refused): TidelogError {
   return new TidelogError(codes[kindOfRefusal(error)], `${message} (${error})`)
 }
 
-function contentOf({ key, value, headers, priority, attempts, backoffMs }: ScheduledRecord) {
+function contentOf({ key, value, headers }: RecordContent) {
   return {
-    priority,
-    attempts,
-    backoffMs,
     key: key === null ? null : bufferOf(key),
     value: bufferOf(value),
     headers: headers.map(([name, bytes]) => [name, bytes === null ? null : bufferOf(bytes)] as const),
@@ -113,21 +112,9 @@ function contentOf({ key, value, headers, priority, attempts, backoffMs }: Sched
 }
 
 function recordOf(record: OutgoingRecord): AddedRecord {
-  const { key, value, headers, priority, attempts, backoffMs } = contentOf(record)
+  const { key, value, headers } = contentOf(record)
   const { delayMs, atMs, id, index, ifUnfinished } = record
-  return {
-    key,
-    value,
-    headers,
-    delayMs: delayMs === 0 ? undefined : delayMs,
-    atMs,
-    id,
-    index,
-    ifUnfinished,
-    priority,
-    attempts,
-    backoffMs,
-  }
+  return copyJobOptions(record, { key, value, headers, delayMs: delayMs || undefined, atMs, id, index, ifUnfinished })
 }
 
 function deliveryOf(record: TakenRecord, { keepsResults, keepsHistory }: TakenRecords): Delivery {

@@ -2,6 +2,7 @@
  * The operations on a queue, each declared once. A declaration gives the HTTP route, the validation of its body, its
  * part of the OpenAPI file, and the types of the client and of the queue service. Body types describe validated bodies.
  */
+
 import {
   array,
   boolean,
@@ -18,6 +19,7 @@ import {
   type TypeOf,
   tuple,
 } from '../base/json-schema.ts'
+import { type JobOption, jobOptions } from './job-options.ts'
 import type { JsonBytes } from './json-bytes.ts'
 
 /** What an add does if the group has an unfinished job with the same id. `add` does not look for one. */
@@ -76,6 +78,9 @@ export const givenHeaders = nullable(either(map(bytes), array(header))) as Schem
 export const givenError = omissible(string('Why the job failed. It is cut to 2,048 bytes.'))
 
 const optionalCount = omissible(whole(0))
+const givenOptions = Object.fromEntries(
+  Object.entries(jobOptions).map(([option, { min, description }]) => [option, omissible(whole(min, description))]),
+) as Record<JobOption, typeof optionalCount>
 const content = { key: bytes, value: bytes, headers: array(header) }
 const place = object({ partition: whole(0), offset: whole(0) })
 const jobName = {
@@ -167,9 +172,7 @@ export const deliveryOperations = {
               delayMs: optionalCount,
               atMs: omissible(whole(0, 'Replaces `delayMs` if a test has moved the clock of an embedded broker.')),
               id: omissible(string('The record is not stored if the topic has one with this id within its window.')),
-              priority: omissible(whole(-10, 'From -10 to 10. Higher ones are delivered first. Default: 0.')),
-              attempts: omissible(whole(1, "From 1 to 1,000, in place of the queue's setting.")),
-              backoffMs: omissible(whole(0, "At most a day, in place of the queue's setting.")),
+              ...givenOptions,
               ifUnfinished: omissible(oneOf(idRules)),
               index: omissible(whole(0, 'In a retry with `once`: the position of the record in the first attempt.')),
             },
@@ -417,7 +420,61 @@ export const controls = {
   },
 } as const
 
-type Operations = typeof deliveryOperations & typeof controls
+export const scheduleFields = {
+  topic: string(),
+  name: string(),
+  cron: nullable(string()),
+  timeZone: nullable(string()),
+  everyMs: nullable(integer()),
+  nextMs: nullable(integer('The next tick. It is in the past while its job cannot be written.')),
+  last: nullable(object({ tickMs: integer(), partition: integer(), offset: integer() })),
+  problem: nullable(string('Why the tick that is due has not added its job.')),
+}
+
+export const optionalScheduleFields = {
+  skipWhileUnfinishedIn: string('A tick adds no job while this group has not finished the last one.'),
+}
+
+/** The operations on a topic's schedules. Each is a route of the topic. */
+export const scheduleOperations = {
+  schedule: {
+    id: 'setSchedule',
+    action: 'set schedule',
+    quota: 'producer_byte_rate',
+    summary: 'Create or replace a schedule',
+    description: 'Needs Write on the topic. Give either `cron` or `everyMs`.',
+    body: object(
+      {
+        name: string(),
+        job: object({ value: givenBytes }, { key: givenBytes, headers: givenHeaders, ...givenOptions }),
+      },
+      {
+        cron: omissible(string('Five fields, or six with the seconds first.')),
+        timeZone: omissible(string('The zone of `cron`, such as `Europe/Berlin`. The default is UTC.')),
+        everyMs: omissible(integer('At least 1000. The ticks are its multiples since 1970.')),
+        skipWhileUnfinishedIn: omissible(optionalScheduleFields.skipWhileUnfinishedIn),
+      },
+    ),
+    response: object({ nextMs: integer('The time of the next tick.') }),
+  },
+  unschedule: {
+    id: 'removeSchedule',
+    action: 'remove schedule',
+    summary: 'Remove a schedule',
+    description: 'Needs Write on the topic.',
+    body: object({ name: string() }),
+    response: object({ removed: boolean('False if there was no such schedule.') }),
+  },
+  schedules: {
+    id: 'listSchedules',
+    summary: "List a topic's schedules",
+    description: 'Needs Describe on the topic.',
+    body: object({}),
+    response: object({ schedules: array(named('Schedule', object(scheduleFields, optionalScheduleFields))) }),
+  },
+} as const
+
+type Operations = typeof deliveryOperations & typeof controls & typeof scheduleOperations
 export type Control = keyof typeof controls
 export type BodyOf<Name extends keyof Operations> = TypeOf<Operations[Name]['body']>
 export type ResultOf<Name extends keyof Operations> = TypeOf<Operations[Name]['response']>

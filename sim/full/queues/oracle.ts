@@ -2,7 +2,7 @@
  * Checks a queue against what its clients saw. All times are simulator times. Two deliveries of one partition are
  * ordered by owner epoch and lock id. Deliveries to a share consumer, which lack those, are ordered by time.
  */
-import type { JobOptions } from '../../../src/services/queues/model/job-options.ts'
+import type { JobOptions } from '../../../src/wire/job-options.ts'
 
 export interface Job extends JobOptions {
   /** When its producer got the confirmation, if it did. */

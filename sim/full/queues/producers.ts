@@ -1,8 +1,10 @@
 /** Clients that add jobs. A job's value is its serial number. */
+
 import { gzipSync } from 'node:zlib'
 import type { Prng } from '../../../src/base/prng.ts'
-import { type JobOptions, withJobOptions } from '../../../src/services/queues/model/job-options.ts'
+import { withJobOptions } from '../../../src/services/queues/model/job-options.ts'
 import { buildBatch } from '../../../src/wire/build-batch.ts'
+import type { JobOptions } from '../../../src/wire/job-options.ts'
 import { delayHeader } from '../../../src/wire/queue-frames.ts'
 import type { ProducerIdentity } from '../../transactions/env.ts'
 import { orNull } from '../kafka-client.ts'

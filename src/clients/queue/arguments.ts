@@ -1,7 +1,8 @@
 /** Validates the arguments that name a job or set its options. */
+import { type JobOption, type JobOptions, jobOptionNames, jobOptions } from '../../wire/job-options.ts'
 import { nameBytesMax } from '../../wire/queue-frames.ts'
 import { durationMs, usageError, wholeNumber } from '../shared/arguments.ts'
-import type { Added, JobOptions } from './transport.ts'
+import type { Added } from './transport.ts'
 
 /** Takes what `add` returned, or a job. A dead letter is refused, because its place would name another job. */
 export function parseJobPosition(topic: string, job: unknown): Added {
@@ -25,11 +26,12 @@ function shortText(what: string, text: unknown, bytesMax: number): string {
 
 /** The broker checks these too, but JSON would turn NaN into null, which means the default. */
 export function jobOptionsIn(job: JobOptions, shared: JobOptions = job): JobOptions {
-  const { priority = shared.priority, attempts = shared.attempts, backoffMs = shared.backoffMs } = job
-  return {
-    priority: priority === undefined ? undefined : wholeNumber('priority', priority, -10, 10),
-    attempts: attempts === undefined ? undefined : wholeNumber('attempts', attempts, 1, 1_000),
-    backoffMs:
-      backoffMs === undefined ? undefined : wholeNumber('backoffMs', durationMs('backoffMs', backoffMs), 0, 86_400_000),
+  const checked: { [Option in JobOption]?: number } = {}
+  for (const option of jobOptionNames) {
+    const given = job[option] === undefined ? shared[option] : job[option]
+    if (given === undefined) continue
+    const { min, max } = jobOptions[option]
+    checked[option] = wholeNumber(option, option.endsWith('Ms') ? durationMs(option, given) : given, min, max)
   }
+  return checked
 }

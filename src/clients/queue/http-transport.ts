@@ -1,5 +1,7 @@
 /** Implements a queue's calls as requests to the HTTP API (docs/http.md). */
+
 import { type ErrorCode, TidelogError } from '../../base/errors.ts'
+import { copyJobOptions } from '../../wire/job-options.ts'
 import { bodyBytesMax, type JsonBytes } from '../../wire/json-bytes.ts'
 import type { ResultOf } from '../../wire/queue-operations.ts'
 import { type HttpClient, type Problem, RequestTooLarge } from './http-client.ts'
@@ -18,6 +20,7 @@ import {
   type Delivery,
   type OutgoingRecord,
   type QueueName,
+  type RecordContent,
   type RequestIdBasis,
   type Schedule,
   type Scheduled,
@@ -139,15 +142,17 @@ export class HttpTransport implements Transport {
   }
 
   async schedule(topic: string, name: string, timing: SentTiming, job: ScheduledRecord): Promise<Scheduled> {
-    return bodyOf(await this.#post(topicPath(topic, 'schedule'), { name, ...timing, job: contentToJson(job) }))
+    return bodyOf(
+      await this.#post(topicPath(topic, 'schedule'), { name, ...timing, job: copyJobOptions(job, contentToJson(job)) }),
+    )
   }
 
   async schedules(topic: string): Promise<Schedule[]> {
-    return bodyOf<{ schedules: Schedule[] }>(await this.#post(topicPath(topic, 'schedules'), {})).schedules
+    return [...bodyOf<ResultOf<'schedules'>>(await this.#post(topicPath(topic, 'schedules'), {})).schedules]
   }
 
   async unschedule(topic: string, name: string): Promise<boolean> {
-    return bodyOf<{ removed: boolean }>(await this.#post(topicPath(topic, 'unschedule'), { name })).removed
+    return bodyOf<ResultOf<'unschedule'>>(await this.#post(topicPath(topic, 'unschedule'), { name })).removed
   }
 
   #post(path: string, value: object, overrides?: Partial<JsonRequest>): Promise<JsonResponse> {
@@ -214,11 +219,8 @@ function errorOf({ status, body }: JsonResponse): TidelogError {
   return new TidelogError(errorCodes[code] ?? (status > 500 ? 'OVERLOADED' : 'REFUSED'), text)
 }
 
-function contentToJson({ key, value, headers, priority, attempts, backoffMs }: ScheduledRecord) {
+function contentToJson({ key, value, headers }: RecordContent) {
   return {
-    priority,
-    attempts,
-    backoffMs,
     key: key === null ? undefined : bytesToJson(key),
     value: bytesToJson(value),
     headers: headers.length === 0 ? undefined : headers.map(([name, bytes]) => [name, bytesToJson(bytes)]),
@@ -226,22 +228,10 @@ function contentToJson({ key, value, headers, priority, attempts, backoffMs }: S
 }
 
 function recordToJson(record: OutgoingRecord, hasTestClock: boolean) {
-  const { key, value, headers, priority, attempts, backoffMs } = contentToJson(record)
+  const { key, value, headers } = contentToJson(record)
   const { delayMs, id, index, ifUnfinished } = record
   const atMs = hasTestClock ? record.atMs : undefined
-  return {
-    key,
-    value,
-    headers,
-    atMs,
-    delayMs: delayMs === 0 ? undefined : delayMs,
-    id,
-    index,
-    ifUnfinished,
-    priority,
-    attempts,
-    backoffMs,
-  }
+  return copyJobOptions(record, { key, value, headers, atMs, delayMs: delayMs || undefined, id, index, ifUnfinished })
 }
 
 function bytesToJson(bytes: Bytes | null): JsonBytes {

@@ -6,6 +6,7 @@ import { asError, TidelogError } from '../../base/errors.ts'
 import type { Clock } from '../../io/clock.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { fakedNowMs } from '../../platform/real-time.ts'
+import { copyJobOptions, jobOptionNames } from '../../wire/job-options.ts'
 import { delayHeader, nameHeader } from '../../wire/queue-frames.ts'
 import type { BodyOf, Control } from '../../wire/queue-operations.ts'
 import { checkOptions, durationMs, flag, nameOf, oneOf, usageError, wholeNumber } from '../shared/arguments.ts'
@@ -89,7 +90,6 @@ const settingNames = [
 ]
 const optionNames = ['group', 'named', 'codec', 'schema', 'timeoutMs', 'onError', ...settingNames]
 const contentFieldNames = ['name', 'value', 'key', 'headers']
-const jobOptionNames = ['priority', 'attempts', 'backoffMs']
 const addOptionNames = ['id', 'generateId', 'ifUnfinished', 'delayMs', 'at', ...jobOptionNames]
 const jobFieldNames = [...contentFieldNames, ...addOptionNames]
 
@@ -427,26 +427,25 @@ class OpenedQueue<T> implements Queue<T> {
       oneOf('ifUnfinished', ifUnfinished, ['skip', 'replace', 'supersede'])
       if (id === undefined) throw usageError('A job with ifUnfinished needs an id of your own.')
     }
-    const { priority, attempts, backoffMs } = jobOptionsIn(job, options)
+    const jobOptions = jobOptionsIn(job, options)
     const when = job.delayMs === undefined && job.at === undefined ? options : job
     const delayMs = this.#delayOf(when)
     const isGenerated = flag('generateId', job.generateId ?? options.generateId) && id === undefined
     const atMs = when.at !== undefined && fakedNowMs() === null ? Math.max(when.at.getTime(), 0) : undefined
     const isDelayed = (when.delayMs ?? when.at) !== undefined
-    return andThen(this.#contentOf(job, withTraceHeaders(job.headers)), ({ key, value, headers }) => ({
-      key,
-      value,
-      // An explicit delay drops a delay header copied from another job. A delay of 0 is not sent, so the broker would
-      // otherwise obey that header.
-      headers: isDelayed ? headers.filter(([name]) => name !== delayHeader) : headers,
-      id: isGenerated ? randomUUID() : id === undefined ? undefined : jobId(id),
-      delayMs,
-      atMs,
-      ifUnfinished: isGenerated ? 'add' : ifUnfinished,
-      priority,
-      attempts,
-      backoffMs,
-    }))
+    return andThen(this.#contentOf(job, withTraceHeaders(job.headers)), ({ key, value, headers }) =>
+      copyJobOptions(jobOptions, {
+        key,
+        value,
+        // An explicit delay drops a delay header copied from another job. A delay of 0 is not sent, so the broker would
+        // otherwise obey that header.
+        headers: isDelayed ? headers.filter(([name]) => name !== delayHeader) : headers,
+        id: isGenerated ? randomUUID() : id === undefined ? undefined : jobId(id),
+        delayMs,
+        atMs,
+        ifUnfinished: isGenerated ? 'add' : ifUnfinished,
+      }),
+    )
   }
 
   #contentOf({ name, key = null, value }: JobContent<T>, given: JobContent<T>['headers']): Maybe<RecordContent> {

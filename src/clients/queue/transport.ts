@@ -3,9 +3,13 @@
  * `TidelogError`. `OVERLOADED` and `TIMED_OUT` mean that the call may be retried, and that it may already have taken
  * effect.
  */
+
 import { TidelogError } from '../../base/errors.ts'
+import type { JobOptions } from '../../wire/job-options.ts'
 import type { JsonBytes } from '../../wire/json-bytes.ts'
 import type { BodyOf, Control, idRules, ResultOf } from '../../wire/queue-operations.ts'
+
+export type { JobOptions }
 
 /** A string stands for its UTF-8 bytes. */
 export type Bytes = string | Uint8Array
@@ -100,15 +104,6 @@ export interface QueueSettings {
   readonly keepResultsMs?: number
   /** Keeps the outcome of every job, even one without an id, for `keepResultsMs`. `history()` lists them. */
   readonly keepHistory?: boolean
-}
-
-export interface JobOptions {
-  /** From -10 to 10, and 0 by default. Higher ones are delivered first. */
-  readonly priority?: number | undefined
-  /** Replaces the queue's `attempts`. At most 1,000. */
-  readonly attempts?: number | undefined
-  /** Replaces the queue's `backoffMs`. At most a day. */
-  readonly backoffMs?: number | undefined
 }
 
 export interface RecordContent {

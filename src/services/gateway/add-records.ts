@@ -7,10 +7,11 @@
 import { delayAdvice, isKeptFor, outlasts } from '../../broker/queues/retention.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import type { Topic } from '../../engine/api/storage.ts'
+import type { JobOptions } from '../../wire/job-options.ts'
 import { delayHeader } from '../../wire/queue-frames.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import type { IdRule } from '../queues/model/found-job.ts'
-import { type JobOptions, withJobOptions } from '../queues/model/job-options.ts'
+import { withJobOptions } from '../queues/model/job-options.ts'
 import type { NewRecord } from './new-records.ts'
 
 export interface AddedRecord extends NewRecord, JobOptions {

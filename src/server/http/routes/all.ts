@@ -6,12 +6,11 @@ import type { Routes } from '../route.ts'
 import { queueRoutes } from '../writes/queue-routes.ts'
 import { listingRoutes, nodeRoutes } from './basic.ts'
 import { openApiDocument } from './openapi.ts'
-import { scheduleRoutes } from './schedules.ts'
 
 const basicSubjects = {
   Node: nodeRoutes(openApi),
   Listings: listingRoutes,
-  Queues: { ...queueRoutes, ...scheduleRoutes },
+  Queues: queueRoutes,
 }
 
 async function loadSubjects(hasConsole: boolean): Promise<Readonly<Record<string, Routes>>> {

@@ -9,7 +9,6 @@ import type { FoundRoute, WriteRoute } from '../route.ts'
 import type { Router } from '../router.ts'
 import type { WritePath, WritePaths } from '../server.ts'
 import { queueRoutes } from '../writes/queue-routes.ts'
-import { scheduleHandlers } from '../writes/schedule-routes.ts'
 
 const recentMax = 1_000
 const recentCharsMax = 300
@@ -73,7 +72,7 @@ export async function loadCatalog(): Promise<Router> {
 
 const isReading = (method: string) => method === 'GET' || method === 'HEAD'
 
-const earlyRoutes: ReadonlyMap<string, WriteRoute> = new Map(Object.entries({ ...queueRoutes, ...scheduleHandlers }))
+const earlyRoutes: ReadonlyMap<string, WriteRoute> = new Map(Object.entries(queueRoutes))
 
 /** The paths of all queue routes have this one form, so finding them needs no router. */
 function queuePathAt(path: string): WritePath | null {

@@ -1,12 +1,20 @@
-/** The routes that produce records and work on queues. docs/http.md guarantees their formats. */
+/** The routes that produce records and work on queues and schedules. docs/http.md guarantees their formats. */
 
 import type { Schema } from '../../../base/json-schema.ts'
+import type { Done } from '../../../engine/api/refusals.ts'
 import { setImmediate } from '../../../platform/real-time.ts'
+import { userOf } from '../../../security/principal.ts'
 import type { SharedQuota } from '../../../services/gateway/gateway.ts'
 import { contentToJson } from '../../../services/queues/dedup/marks.ts'
 import type { Acknowledgement, TakenRecord } from '../../../services/queues/model/api.ts'
 import { queuesOf, runControl } from '../../../services/queues/service.ts'
-import { type BodyOf, type Control, controls, deliveryOperations } from '../../../wire/queue-operations.ts'
+import {
+  type BodyOf,
+  type Control,
+  controls,
+  deliveryOperations,
+  scheduleOperations,
+} from '../../../wire/queue-operations.ts'
 import { problem, problemStatus } from '../problem.ts'
 import type { Operation, Reply, WriteCall, WriteRoute } from '../route.ts'
 import { bodyCheck } from './body-check.ts'
@@ -25,6 +33,13 @@ export const queueRoutes: Readonly<Record<`POST ${string}`, Operation & WriteRou
   ...Object.fromEntries(
     Object.keys(controls).map(name => [`POST /api/v1/groups/:name/${name}`, controlRoute(name as Control)]),
   ),
+  'POST /api/v1/topics/:name/schedule': routeOf(scheduleOperations.schedule, schedule),
+  'POST /api/v1/topics/:name/unschedule': routeOf(scheduleOperations.unschedule, async (body, { gateway, name }) =>
+    replyTo(await gateway.schedules.remove(name, body.name), { schedule: body.name }),
+  ),
+  'POST /api/v1/topics/:name/schedules': routeOf(scheduleOperations.schedules, async (_, { gateway, name }) =>
+    replyTo(await gateway.schedules.list(name)),
+  ),
 }
 
 /**
@@ -34,7 +49,10 @@ export const queueRoutes: Readonly<Record<`POST ${string}`, Operation & WriteRou
 const waitMsMax = 30_000
 const confirmed = { code: 'OK' }
 
-const ok = (body: object): Reply => ({ status: 200, body })
+function replyTo(done: Done, logged?: Reply['logged']): Reply {
+  const { error: _, ...body } = done
+  return done.error === 'NONE' ? { status: 200, body, ...(logged && { logged }) } : refusedReply(done)
+}
 
 function routeOf<Body>(
   declared: Declared<Body>,
@@ -47,9 +65,7 @@ function routeOf<Body>(
 
 function controlRoute(control: Control) {
   return routeOf<BodyOf<Control>>(controls[control], async (body, { gateway, name, signal }) => {
-    const done = await runControl(gateway, name, control, body, 'waits' in controls[control] ? signal() : undefined)
-    const { error: _, ...result } = done
-    return done.error === 'NONE' ? ok(result) : refusedReply(done)
+    return replyTo(await runControl(gateway, name, control, body, 'waits' in controls[control] ? signal() : undefined))
   })
 }
 
@@ -127,7 +143,7 @@ async function acknowledge(body: BodyOf<'acknowledge'>, { gateway, name }: Write
     return (notStored ?? isCancelled) === undefined ? entry : { ...entry, notStored, isCancelled }
   })
   const failed = done.results.find(result => result.error !== 'NONE')
-  return failed === undefined ? ok({ results }) : refusedReply(failed, { results })
+  return failed === undefined ? { status: 200, body: { results } } : refusedReply(failed, { results })
 }
 
 const typesWith: readonly (readonly [keyof Acknowledgement, readonly Acknowledgement['type'][]])[] = [
@@ -141,4 +157,16 @@ function checkType(given: Acknowledgement, at: number): void {
   for (const [field, types] of typesWith)
     if (given[field] !== undefined && !types.includes(given.type))
       throw wrongField(`acknowledgements[${at}].${field}`, `is only for the type ${types.join(' or ')}`)
+}
+
+async function schedule({ name, job, ...timing }: BodyOf<'schedule'>, call: WriteCall): Promise<Reply> {
+  const { gateway } = call
+  const { login } = call.caller
+  gateway.charge('producer_byte_rate', call.bodyBytes)
+  // A token or a certificate has no stored user, although it may have the name of one.
+  const setBy = login === null || login.mechanism === 'OAUTHBEARER' ? null : userOf(login.principal)
+  const done = await gateway.schedules.set(call.name, name, timing, job, setBy)
+  // The message names the limit, which need not be the topic's.
+  if (done.error === 'MESSAGE_TOO_LARGE') return refusedReply(done, { hint: 'schedule a smaller job' })
+  return replyTo(done, { schedule: name })
 }

@@ -1,17 +1,15 @@
 /** Validates the options of single jobs, and turns them into record headers. */
 
-import { type JobOption, jobHeaders } from '../../../broker/queues/job-headers.ts'
 import { failure, type Refused } from '../../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../../engine/api/storage.ts'
+import { type JobOptions, jobOptionNames, jobOptions } from '../../../wire/job-options.ts'
 
-export type JobOptions = { readonly [Option in JobOption]?: number | undefined }
-
-const options = Object.keys(jobHeaders) as JobOption[]
+const ruleNames = jobOptionNames.filter(option => option !== 'priority')
 const priorityConfig = 'tidelog.share.priority.enable'
 const enableTriesMax = 3
 
 const isUrgentOrLow = ({ priority = 0 }: JobOptions) => priority !== 0
-const hasRules = ({ attempts, backoffMs }: JobOptions) => (attempts ?? backoffMs) !== undefined
+const hasRules = (job: JobOptions) => ruleNames.some(option => job[option] !== undefined)
 const hasOptions = (job: JobOptions) => isUrgentOrLow(job) || hasRules(job)
 const invalid = (message: string) => failure('INVALID_RECORD', message)
 
@@ -25,14 +23,14 @@ export function admitJobOptions(
   jobs: readonly JobOptions[],
 ): Refused | null | Promise<Refused | null> {
   if (!jobs.some(hasOptions)) return null
-  for (const option of options) {
-    const { min, max } = jobHeaders[option]
+  for (const option of jobOptionNames) {
+    const { min, max } = jobOptions[option]
     const wrong = jobs.find(({ [option]: value = min }) => !(Number.isInteger(value) && value >= min && value <= max))
     if (wrong) return invalid(`${option} must be a whole number from ${min} to ${max}, not ${wrong[option]}.`)
   }
   if (!topic.settings.allowsDelays && jobs.some(hasRules))
     return invalid(
-      `A job's own attempts and backoffMs need tidelog.share.delay.enable=true on the topic ${topic.name}.`,
+      `A job's own ${ruleNames.join(' and ')} need tidelog.share.delay.enable=true on the topic ${topic.name}.`,
     )
   if (!topic.settings.allowsPriorities && jobs.some(isUrgentOrLow)) return enablePriorities(storage, topic)
   return null
@@ -55,11 +53,11 @@ export function withJobOptions<
   T extends JobOptions & { readonly headers?: readonly (readonly [string, Buffer | null])[] },
 >(job: T): T {
   // A priority of 0 needs no header, unless the job has copied one from another.
-  const isReset = job.priority === 0 && job.headers?.some(([name]) => name === jobHeaders.priority.name)
+  const isReset = job.priority === 0 && job.headers?.some(([name]) => name === jobOptions.priority.header)
   if (!hasOptions(job) && !isReset) return job
-  const own = options
+  const own = jobOptionNames
     .filter(option => job[option] !== undefined)
-    .map(option => [jobHeaders[option].name, Buffer.from(String(job[option]))] as const)
+    .map(option => [jobOptions[option].header, Buffer.from(String(job[option]))] as const)
   const others = (job.headers ?? []).filter(([name]) => own.every(header => header[0] !== name))
   return { ...job, headers: [...others, ...own] }
 }

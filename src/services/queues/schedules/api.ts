@@ -4,7 +4,8 @@
  */
 
 import type { Done } from '../../../engine/api/refusals.ts'
-import type { JobOptions } from '../model/job-options.ts'
+import type { JobOptions } from '../../../wire/job-options.ts'
+import type { BodyOf, ResultOf } from '../../../wire/queue-operations.ts'
 
 export interface Schedules {
   /**
@@ -27,14 +28,8 @@ export interface Schedules {
   list(topic?: string): Promise<Done<{ readonly schedules: readonly ScheduleDescription[] }>>
 }
 
-/** Either `cron`, with a `timeZone` that is UTC by default, or `everyMs`. */
-export interface Timing {
-  readonly cron?: string | undefined
-  readonly timeZone?: string | undefined
-  readonly everyMs?: number | undefined
-  /** A tick adds no job while this group has not finished the last one. Needs DESCRIBE on the group. */
-  readonly skipWhileUnfinishedIn?: string | undefined
-}
+/** Either `cron`, with a `timeZone` that is UTC by default, or `everyMs`. Skipping needs DESCRIBE on the group. */
+export type Timing = Omit<BodyOf<'schedule'>, 'name' | 'job'>
 
 export interface ScheduledJob extends JobOptions {
   readonly key?: Buffer | null
@@ -42,20 +37,7 @@ export interface ScheduledJob extends JobOptions {
   readonly headers?: readonly (readonly [key: string, value: Buffer | null])[]
 }
 
-export interface ScheduleDescription {
-  readonly topic: string
-  readonly name: string
-  readonly cron: string | null
-  readonly timeZone: string | null
-  readonly everyMs: number | null
-  readonly skipWhileUnfinishedIn?: string
-  /** The next tick. It is in the past while its job cannot be written, and null if there is none, as in a pause. */
-  readonly nextMs: number | null
-  /** The latest job. */
-  readonly last: { readonly tickMs: number; readonly partition: number; readonly offset: number } | null
-  /** Why the tick that is due has not added its job, or why the schedule is paused. Otherwise null. */
-  readonly problem: string | null
-}
+export type ScheduleDescription = ResultOf<'schedules'>['schedules'][number]
 
 /** The headers that the broker adds to a job: the schedule's name, and the tick's time in ms since 1970. */
 export const scheduleHeader = 'tidelog-schedule'
