@@ -33,8 +33,7 @@ import type { Compute } from '../../io/compute.ts'
 import type { ScanJob, Scanned, ScanRefused } from '../../io/record-scan.ts'
 import type { QuotaKey } from '../../security/quota.ts'
 import { type KafkaErrorName, kafkaErrorName } from '../../wire/kafka-errors.ts'
-import { replaces } from '../queues/model/found-job.ts'
-import { refuseQueueGroup } from '../queues/model/group-ids.ts'
+import { refuseIdRules } from '../queues/model/group-ids.ts'
 import { admitJobOptions } from '../queues/model/job-options.ts'
 import type { JobHandles } from '../queues/node/job-handles.ts'
 import type { QueueServiceDeps, QueueSubsystem } from '../queues/node/node-queues.ts'
@@ -299,7 +298,7 @@ export class Gateway {
       ? find()
       : await this.#attempt('produce', async () => (await this.#refuseUnsure(topic)) ?? find())
     if (found.error !== 'NONE') return { places: [], refusal: found }
-    const refusal = groupId === undefined ? null : this.#refuseRules(groupId, topic, given)
+    const refusal = groupId === undefined ? null : refuseIdRules(this, groupId, topic, given)
     if (refusal !== null) return { places: [], refusal }
     const admitting = admitJobOptions(this.#deps.storage, found.topic, given)
     const unfit = admitting instanceof Promise ? await admitting.catch(error => this.#failed('add', error)) : admitting
@@ -314,13 +313,6 @@ export class Gateway {
     } catch (error) {
       return { places: [], refusal: this.#failed('add', error) }
     }
-  }
-
-  /** A skipped job reveals the state of the queue, and a replacement cancels jobs. */
-  #refuseRules(groupId: string, topic: string, records: readonly AddedRecord[]): Refused | null {
-    if (records.every(({ ifUnfinished }) => !replaces(ifUnfinished)))
-      return refuseQueueGroup(this, accessRules.describeGroups, groupId)
-    return refuseQueueGroup(this, accessRules.offsetCommit, groupId) ?? this.refusal(topicRules.read, topic)
   }
 
   /** Reads records from an offset. If there are none yet, waits up to `waitMs` for some, and may return none. */
