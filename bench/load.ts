@@ -1,12 +1,13 @@
 /**
  * One ordinary load on one node or three: CPU time of all threads and nodes, and counts for each request. The table has the same loads.
  *
- *     node bench/load.ts java|kafkajs|group|fetch [--nodes 3] [--against DIR] [--kafka] [--together] [--profile] [--set NAME=VALUE] [--set-other NAME=VALUE] [--rate 20000] [--idle] [--warm 6] [--seconds 2] [--rounds 3]
+ *     node bench/load.ts java|keyed|kafkajs|group|fetch [--nodes 3] [--against DIR] [--kafka] [--together] [--profile] [--set NAME=VALUE] [--set-other NAME=VALUE] [--rate 20000] [--idle] [--warm 6|level] [--seconds 2] [--rounds 3]
  *
  * `--against` measures another checkout in turns with this one, or at the same time with `--together`. `--set` gives this checkout a broker
  * config, so `--against .` compares with the default; `--set-other` gives one to the other.
  * `--profile` ends with a profile of this checkout. Needs Linux and kcat, `perf` for the
- * kernel's counts, and Java 17 and Maven for `java` and `group`. `--rate` is the records a second of `java`. `--idle` measures the time
+ * kernel's counts, and Java 17 and Maven for `java`, `keyed` and `group`. `--rate` is the records a second of the first two.
+ * `--warm level` warms up until the cost has stopped falling, for five minutes at most. `--idle` measures the time
  * from 5 to 15 s after each turn instead of the turn.
  */
 import { resolve } from 'node:path'
@@ -15,12 +16,12 @@ import { parseArgs } from 'node:util'
 import { root } from '../test/support/source.ts'
 import { tempDir } from '../test/support/temp-dir.ts'
 import { type Checkout, type Deployment, deployKafka, deployTidelog } from './loads/deployments.ts'
-import { javaGroup, javaProducerAt, stopJava } from './loads/java.ts'
+import { javaGroup, javaProducerAt, keyedProducerAt, stopJava } from './loads/java.ts'
 import { singleRecords } from './loads/kafkajs.ts'
 import type { Load } from './loads/load.ts'
 import { printProfile, profiledNodeOptions, recordProfile } from './loads/profile.ts'
 import { fetchOver } from './loads/sessions.ts'
-import { during, measureIdle, measureInTurns, measureWindow, type Opened, openLoad } from './loads/turns.ts'
+import { during, measureIdle, measureInTurns, measureWindow, type Opened, openLoad, untilLevel } from './loads/turns.ts'
 import { printMachine } from './machine.ts'
 import { columns, Figures } from './table/figures.ts'
 
@@ -45,6 +46,7 @@ const { values, positionals } = parseArgs({
 })
 const known: Readonly<Record<string, readonly Load[]>> = {
   java: [javaProducerAt(Number(values.rate))],
+  keyed: [keyedProducerAt(Number(values.rate))],
   kafkajs: [singleRecords],
   group: [javaGroup],
   fetch: [fetchOver(10), fetchOver(1000)],
@@ -96,7 +98,7 @@ async function measure(load: Load, deployments: readonly Deployment[], figures: 
   const [rounds, turnMs] = [Number(values.rounds), Number(values.seconds) * 1000]
   const isSteady = !values.idle && (values.together || all.length === 1)
   await during(all, async () => {
-    await sleep(Number(values.warm) * 1000)
+    await (values.warm === 'level' ? untilLevel(all) : sleep(Number(values.warm) * 1000))
     // In a load that never stops, each window has the late work of the one before.
     for (let round = 0; isSteady && round < rounds; round++) {
       for (const noteCpu of await Promise.all(all.map(one => measureWindow(one, () => sleep(turnMs), figures))))

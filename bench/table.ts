@@ -3,7 +3,7 @@
  *
  *     node bench/table.ts [quick] [PARTS...] [--release DIR] [--write] [--rounds 5] [--minutes N] [--no-kafka]
  *
- * Parts, all by default: java, kafkajs, large, cold, catch-up, codecs, group, fetch, java-3, kafkajs-3, large-3, group-3, start, jobs, tls, diskless, queues. They take about 25 minutes.
+ * Parts, all by default: java, kafkajs, large, cold, catch-up, codecs, group, fetch, java-3, keyed-3, kafkajs-3, large-3, group-3, start, jobs, tls, diskless, queues. They take about 40 minutes.
  * `--release` adds an installed checkout of the last release to what is printed. `--write` puts each part into the page and the README as soon as it is measured, and keeps the rows of the
  * other parts. `--minutes` skips the parts that would end later. `quick` only checks that the parts work, with one tiny round.
  *

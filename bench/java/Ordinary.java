@@ -20,12 +20,12 @@ import org.apache.kafka.server.util.ThroughputThrottler;
 
 /**
  * Producers of 1,000-byte records and consumer groups with the default configs of Kafka's Java client, for several clusters in one JVM.
- * A producer is paced by the throttler of kafka-producer-perf-test, and its records have no key, as that tool's have none.
+ * A producer is paced by the throttler of kafka-producer-perf-test.
  *
  * Each line of standard input is a command, and gets one line of JSON. BROKERS also names the load.
  *
  *     open BROKERS TOPIC MEMBERS   with members, a group reads the topic, and the producer writes to one partition of each member
- *     run BROKERS RECORDS-PER-SECOND
+ *     run BROKERS RECORDS-PER-SECOND HAS-KEYS
  *     report BROKERS               also starts a new period for the acknowledgement times
  *     pause BROKERS                waits for the acknowledgements and the group
  *     close BROKERS
@@ -57,7 +57,7 @@ public final class Ordinary {
         Ordinary load = loads.get(words[1]);
         switch (words[0]) {
           case "open" -> load.join(words[1]);
-          case "run" -> load.run(Double.parseDouble(words[2]));
+          case "run" -> load.run(Double.parseDouble(words[2]), Boolean.parseBoolean(words[3]));
           case "pause" -> load.pause();
           case "close" -> load.close();
           default -> {}
@@ -109,21 +109,22 @@ public final class Ordinary {
     consumer.close();
   }
 
-  void run(double perSecond) {
+  void run(double perSecond, boolean hasKeys) {
     isPaused = false;
-    sender = new Thread(() -> send(perSecond));
+    sender = new Thread(() -> send(perSecond, hasKeys));
     sender.start();
   }
 
-  void send(double perSecond) {
+  void send(double perSecond, boolean hasKeys) {
     byte[] value = new byte[VALUE_BYTES];
     new Random(1).nextBytes(value);
     var throttler = new ThroughputThrottler(perSecond, System.currentTimeMillis());
     for (long count = 0; !isPaused; count++) {
       long sentMs = System.currentTimeMillis();
       long sent = System.nanoTime();
+      byte[] key = hasKeys ? Long.toString(count).getBytes() : null;
       try {
-        producer.send(new ProducerRecord<>(topic, partitionOf(count), null, value), (where, error) -> {
+        producer.send(new ProducerRecord<>(topic, partitionOf(count), key, value), (where, error) -> {
           if (error != null) fail(error);
           else acknowledge(System.nanoTime() - sent);
         });

@@ -5,15 +5,15 @@ import { Kcat } from './kcat.ts'
 import { type Clients, expectAllConsumed, type Load, type Progress } from './load.ts'
 
 /** Like `kafka-producer-perf-test --record-size 1000 --throughput N`, with kcat reading at the end of the log. */
-export const javaProducerAt = (recordsPerSecond: number): Load => ({
-  name: 'Java producer',
+export const javaProducerAt = (recordsPerSecond: number, hasKeys = false): Load => ({
+  name: hasKeys ? 'Java producer with keys' : 'Java producer',
   unit: { cpu: 'ms per MB', fromMsPerRecord: 1e6 / valueBytes },
   request: 'produce request',
   partitions: 100,
   // Release 001570d flushes for seven seconds, which must not pass for its idle rate.
   settleMs: 7000,
   async open(deployment, topic) {
-    const java = await openClients(addressOf(deployment), topic, { members: 0, recordsPerSecond })
+    const java = await openClients(addressOf(deployment), topic, { members: 0, recordsPerSecond, hasKeys })
     const kcat = new Kcat(addressOf(deployment), topic)
     return {
       ...java,
@@ -26,6 +26,9 @@ export const javaProducerAt = (recordsPerSecond: number): Load => ({
     }
   },
 })
+
+/** Keys spread each request over many partitions. */
+export const keyedProducerAt = (recordsPerSecond: number): Load => javaProducerAt(recordsPerSecond, true)
 
 export const javaProducer = javaProducerAt(20_000)
 
@@ -44,10 +47,16 @@ interface Report extends Progress {
   readonly errors: number
 }
 
+interface ClientOptions {
+  readonly members: number
+  readonly recordsPerSecond: number
+  readonly hasKeys?: boolean
+}
+
 async function openClients(
   brokers: string,
   topic: string,
-  { members, recordsPerSecond }: { readonly members: number; readonly recordsPerSecond: number },
+  { members, recordsPerSecond, hasKeys = false }: ClientOptions,
 ): Promise<Clients & { finishTurn(): Promise<number> }> {
   await ask('open', brokers, topic, members)
   /** Returns the number of acknowledged records. */
@@ -57,7 +66,7 @@ async function openClients(
     return records
   }
   return {
-    run: async () => void (await ask('run', brokers, recordsPerSecond)),
+    run: async () => void (await ask('run', brokers, recordsPerSecond, String(hasKeys))),
     progress: () => ask('report', brokers),
     finishTurn,
     pause: async () => void (await finishTurn()),

@@ -1,7 +1,7 @@
 /** Measures a load on several deployments in turns. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { watchIdle } from '../machine.ts'
-import type { Figures } from '../table/figures.ts'
+import { type Figures, inDigits } from '../table/figures.ts'
 import { createTopic, type Deployment, deleteTopic } from './deployments.ts'
 import type { Clients, Load } from './load.ts'
 import { eventLoopCpuMs, lateCpuMs, startCounts, startEvents, usedCpuMs } from './meter.ts'
@@ -43,6 +43,37 @@ export async function during<T>(all: readonly Opened[], work: () => Promise<T>):
     for (const { clients } of all) await clients.pause()
   }
 }
+
+const levelWindowMs = 30_000
+const levelWindowsMax = 10
+/** A smaller gain counts as noise. */
+const levelShare = 0.97
+
+/**
+ * Waits under a running load until the cost of each deployment is level: two windows in a row were not cheaper than its
+ * best so far. At a few hundred requests a second, V8 and the JVM need minutes for that.
+ */
+export async function untilLevel(all: readonly Opened[]): Promise<void> {
+  const warm = async ({ load, deployment, clients }: Opened, costs: number[]) => {
+    const records = (await clients.progress()).records
+    const cpuMs = usedCpuMs(deployment)
+    await sleep(levelWindowMs)
+    const grown = (await clients.progress()).records - records
+    costs.push(((usedCpuMs(deployment) - cpuMs) / grown) * load.unit.fromMsPerRecord)
+  }
+  const warming = all.map(opened => ({ opened, costs: [] as number[] }))
+  for (let window = 0; window < levelWindowsMax && !warming.every(({ costs }) => isLevel(costs)); window++)
+    await Promise.all(warming.map(({ opened, costs }) => warm(opened, costs)))
+  for (const { opened, costs } of warming) {
+    const verdict = isLevel(costs) ? 'level' : 'STILL FALLING'
+    console.log(
+      `${opened.deployment.column}, warm-up, CPU ${opened.load.unit.cpu}: ${costs.map(inDigits).join(', ')}; ${verdict}`,
+    )
+  }
+}
+
+const isLevel = (costs: readonly number[]): boolean =>
+  costs.length > 2 && Math.min(...costs.slice(-2)) >= levelShare * Math.min(...costs.slice(0, -2))
 
 /** A broker writes segment files for `settleMs` after its turn. That is counted while the others have theirs. */
 export async function takeTurns<T extends { readonly deployment: Deployment }>(

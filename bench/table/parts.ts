@@ -10,11 +10,11 @@ import {
   measureTls,
 } from '../loads/bulk.ts'
 import type { Checkout, Deployment } from '../loads/deployments.ts'
-import { javaGroup, javaProducer, javaProducerAt } from '../loads/java.ts'
+import { javaGroup, javaProducer, javaProducerAt, keyedProducerAt } from '../loads/java.ts'
 import { singleRecords } from '../loads/kafkajs.ts'
 import type { Load } from '../loads/load.ts'
 import { fetchOver } from '../loads/sessions.ts'
-import { during, measureInTurns, type Opened, openLoad } from '../loads/turns.ts'
+import { during, measureInTurns, type Opened, openLoad, untilLevel } from '../loads/turns.ts'
 import { measureFootprint } from '../systems/footprint.ts'
 import { columns } from './figures.ts'
 import { runProgram } from './programs.ts'
@@ -37,6 +37,8 @@ export interface Part {
   measure(run: PartRun): Promise<void>
 }
 
+const slowTimes = { warmSeconds: 25, turnSeconds: 4, warmsUntilLevel: true }
+
 /** The first load also warms up the code that all loads share. */
 const ordinary = {
   java: (run: PartRun) => measureLoad(javaProducer, run, { warmSeconds: 25, turnSeconds: 4 }),
@@ -44,7 +46,8 @@ const ordinary = {
    * The Java producer at 2 MB/s. At the full rate, three nodes saturate two cores, and the slower system gets
    * fewer and larger requests.
    */
-  slowJava: (run: PartRun) => measureLoad(javaProducerAt(2000), run, { warmSeconds: 25, turnSeconds: 4 }),
+  slowJava: (run: PartRun) => measureLoad(javaProducerAt(2000), run, slowTimes),
+  slowKeyed: (run: PartRun) => measureLoad(keyedProducerAt(2000), run, slowTimes),
   kafkajs: (run: PartRun) => measureLoad(singleRecords, run, { warmSeconds: 12, turnSeconds: 3 }),
   group: (run: PartRun) => measureLoad(javaGroup, run, { warmSeconds: 8, turnSeconds: 2 }),
 }
@@ -58,7 +61,8 @@ export const parts: readonly Part[] = [
   { name: 'codecs', nodes: 1, seconds: 90, measure: run => measureCodecs(run.deployments, run) },
   { name: 'group', nodes: 1, seconds: 70, measure: ordinary.group },
   { name: 'fetch', nodes: 1, seconds: 60, measure: measureFetches },
-  { name: 'java-3', nodes: 3, seconds: 160, measure: ordinary.slowJava },
+  { name: 'java-3', nodes: 3, seconds: 600, measure: ordinary.slowJava },
+  { name: 'keyed-3', nodes: 3, seconds: 400, measure: ordinary.slowKeyed },
   { name: 'kafkajs-3', nodes: 3, seconds: 95, measure: ordinary.kafkajs },
   { name: 'large-3', nodes: 3, seconds: 70, measure: run => measureLarge(run.deployments, run) },
   { name: 'group-3', nodes: 3, seconds: 90, measure: ordinary.group },
@@ -72,7 +76,7 @@ export const parts: readonly Part[] = [
 async function measureLoad(
   load: Load,
   run: PartRun,
-  times: { readonly warmSeconds: number; readonly turnSeconds: number },
+  times: { readonly warmSeconds: number; readonly turnSeconds: number; readonly warmsUntilLevel?: boolean },
 ) {
   const { deployments, rounds, scale, figures } = run
   await using stack = new AsyncDisposableStack()
@@ -80,7 +84,8 @@ async function measureLoad(
   for (const deployment of deployments) all.push(stack.use(await openLoad(load, deployment)))
   // A JVM needs longer, and the cores to itself.
   for (const [isKafka, some] of Map.groupBy(all, ({ deployment }) => deployment.column === columns.kafka)) {
-    await during(some, () => sleep(times.warmSeconds * 1000 * scale * (isKafka ? 1.5 : 1)))
+    const warmMs = times.warmSeconds * 1000 * scale * (isKafka ? 1.5 : 1)
+    await during(some, () => (times.warmsUntilLevel === true && scale === 1 ? untilLevel(some) : sleep(warmMs)))
   }
   await measureInTurns(all, { rounds, turnMs: Math.max(times.turnSeconds * scale, 1) * 1000 }, figures)
   await Promise.all(all.map(({ clients }) => clients.verify()))

@@ -1,6 +1,6 @@
 /** The blocks of docs/benchmarks.md and of the README, in Markdown. Both take a row's cells from the same function. */
 import { bulkRows } from '../loads/bulk.ts'
-import { javaGroup, javaProducer } from '../loads/java.ts'
+import { javaGroup, javaProducer, keyedProducerAt } from '../loads/java.ts'
 import { singleRecords } from '../loads/kafkajs.ts'
 import type { Load } from '../loads/load.ts'
 import { fetchOver } from '../loads/sessions.ts'
@@ -19,6 +19,7 @@ const bulk = [bulkRows.written, bulkRows.fresh, bulkRows.cold, bulkRows.large]
 const kafkaRows = [
   ...Object.values(footprint),
   ...[javaProducer, singleRecords].flatMap(load => [cpuRow(load, 1), latencyRow(load), cpuRow(load, 3)]),
+  cpuRow(keyedProducerAt(2000), 3),
   ...[1, 3].map(nodes => cpuRow(javaGroup, nodes)),
   ...[10, 1000].map(partitions => cpuRow(fetchOver(partitions), 1)),
   ...bulk.flatMap(({ rate, cpu, main }) => [rate, cpu, main]),
