@@ -214,6 +214,43 @@ describe('the log store', () => {
     await until(() => !logs.some(({ log }) => log.flush.needsFlush), 'the end of all runs')
   })
 
+  describe('checkpoints a flushed run', () => {
+    /** Resolves once a run is in its file. Nothing else is queued, and no time has passed. */
+    async function flushed(isPressed = false) {
+      const flush = { ...settings.flush, runBytes: isPressed ? 1 << 20 : 2000 }
+      const opened = await open(new MemoryDisk(), { flush })
+      const [partition] = (await new Topic(1).recoverAll(opened)) as [TestPartition]
+      await partition.acknowledged(testBatch({ fill: 2500 }))
+      const { stats } = opened.store.journal
+      const before = { ...stats }
+      if (isPressed) opened.store.flusher.hurry()
+      await until(() => !partition.log.flush.needsFlush, 'the flush')
+      await rest()
+      const written = () => ({ syncs: stats.groups - before.groups, entries: stats.entries - before.entries })
+      return { ...opened, partition, written }
+    }
+
+    it('with the sync of the next batch', async () => {
+      const { partition, written } = await flushed()
+      assert.deepEqual(written(), { syncs: 0, entries: 0 })
+      await partition.acknowledged(testBatch())
+      assert.deepEqual(written(), { syncs: 1, entries: 2 })
+    })
+
+    it('after 100 ms if no batch comes, or when it closes', async () => {
+      const [idle, closing] = [await flushed(), await flushed()]
+      await idle.clock.run(100)
+      await rest()
+      await closing.store.close()
+      assert.deepEqual([idle.written().entries, closing.written().entries], [1, 1])
+    })
+
+    it('at once if the flusher is under pressure', async () => {
+      const { written } = await flushed(true)
+      assert.deepEqual(written(), { syncs: 1, entries: 1 })
+    })
+  })
+
   it('frees space in a full journal by flushing the partition that needs the oldest file', async () => {
     const topic = new Topic(2)
     const patient = { runBytes: 1 << 20, runBytesMax: 1 << 20, thinBytes: 1 << 20, idleMs: 1 << 30 }

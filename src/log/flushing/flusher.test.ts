@@ -141,6 +141,28 @@ describe('the flusher, which writes cached batches to segment files,', () => {
     assert.deepEqual(diary, ['patient'])
   })
 
+  it('is under pressure while the journal is long or memory is short', () => {
+    const { state, flusher } = setUp()
+    const isPressed = (isLong: boolean, pressure: number) =>
+      Object.assign(state, { isLong, pressure }) && flusher.isPressed
+    assert.deepEqual([isPressed(false, 0.5), isPressed(true, 0), isPressed(false, 0.75)], [false, true, true])
+  })
+
+  it('lets a run grow while batches keep arriving, however few', async () => {
+    const { diary, make, add, clock } = setUp()
+    const log = make('fed', 100)
+    const feed = async (seconds: number) => {
+      for (let i = 0; i < 10 * seconds; i++) {
+        add(log)
+        await clock.run(100)
+      }
+    }
+    await feed(24)
+    assert.deepEqual(diary, [])
+    await feed(2)
+    assert.deepEqual(diary, ['fed'])
+  })
+
   it('delays and enlarges its writes under steady load, unless memory is short', async () => {
     const { diary, make, clock, state } = setUp(8 * pieceBytes)
     const passSteadily = async (seconds: number) => {

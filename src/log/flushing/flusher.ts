@@ -6,8 +6,7 @@
  * 1. those that pin the oldest journal file, if the journal is over its target size or full;
  * 2. those with sealed segments that wait for their seal file;
  * 3. the largest run, if it is worth a sync or memory is short;
- * 4. any run of some size that has waited for a while. Under a steady load, runs may grow for longer and are written in
- *    fewer pieces.
+ * 4. any run of some size that has waited for a while. While batches keep arriving, runs may grow for longer.
  *
  * While the flusher keeps up, it writes one run at a time, in pieces with pauses, which leaves the disk to the journal.
  * As the journal or the log cache fills, the pauses shrink, and short runs of several partitions are flushed side by
@@ -63,7 +62,7 @@ const behindSlack = 0.5
  */
 const calmPressure = 1 / 16
 /**
- * Under a steady load, a flush may be delayed this many times `idleMs`, as long as cache pressure is below
+ * While batches keep arriving, a flush may be delayed this many times `idleMs`, as long as cache pressure is below
  * `steadyPressure`.
  */
 const steadyIdleTimes = 5
@@ -135,6 +134,11 @@ export class Flusher {
   /** While it is, repairs leave the journal and the log cache to producers. */
   get isBehind(): boolean {
     return this.#journal.flushSlack() < behindSlack || this.#pressure() > urgentPressure
+  }
+
+  /** Whether the journal or memory is short. Checkpoints are then written at once. */
+  get isPressed(): boolean {
+    return this.#journal.isLong() || this.#isShortOfMemory
   }
 
   /** Notifies the flusher that this partition has something new to flush or seal. */
@@ -349,8 +353,10 @@ export class Flusher {
     const { runBytes, thinBytes, idleMs } = this.#settings
     const isLong = this.#journal.isLong()
     const isUrgent = this.#isShortOfMemory
-    const mayGrow = this.#inflow.isSteady && this.#pressure() < steadyPressure
-    const waitingBefore = this.#clock.monotonicMs() - (mayGrow ? steadyIdleTimes * idleMs : idleMs)
+    const nowMs = this.#clock.monotonicMs()
+    const isFed = this.#inflow.isSteady || nowMs - this.#addedAtMs < quietMs
+    const mayGrow = isFed && this.#pressure() < steadyPressure
+    const waitingBefore = nowMs - (mayGrow ? steadyIdleTimes * idleMs : idleMs)
     return (log, since) => {
       const { awaitsSeal } = log
       // Counting the bytes visits every unflushed replica, and a partition may have thousands that wait for seal files.

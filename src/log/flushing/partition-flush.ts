@@ -28,7 +28,7 @@ export interface FlushStore {
   readonly journal: Journal
   readonly cache: LogCache
   readonly straight: JournalBypass
-  readonly flusher: { add(flush: PartitionFlusher): void }
+  readonly flusher: { readonly isPressed: boolean; add(flush: PartitionFlusher): void }
   readonly recordsReplicas: boolean
 }
 
@@ -241,8 +241,14 @@ export class PartitionFlusher {
       batch.unpin()
       this.#log.store.cache.flushed(batch)
     }
-    if (replica.isCache) replica.vouchedBytes = replica.progress.flushedBytes
-    else this.#log.store.journal.append(new CheckpointJournalEntry(replica, touched, { aborted, durable }))
+    if (replica.isCache) {
+      replica.vouchedBytes = replica.progress.flushedBytes
+      return
+    }
+    const { journal, flusher } = this.#log.store
+    const checkpoint = new CheckpointJournalEntry(replica, touched, { aborted, durable })
+    if (durable === nothing && !flusher.isPressed) journal.ride(checkpoint)
+    else journal.append(checkpoint)
   }
 
   /**
