@@ -108,7 +108,7 @@ export class SimNode implements DiskUser {
       initialMembership: host.isFounder ? world.initialMembership : [],
       nodeIds: () => world.nodeIds,
       addresses: [],
-      rack: '',
+      rack: tuning.hasRacks === true ? `rack-${host.nodeId}` : '',
       role: tuning.roles?.[host.nodeId - 1],
       wasClean: false,
     })

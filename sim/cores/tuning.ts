@@ -14,6 +14,8 @@ export interface ClusterTuning {
   readonly nodes: number
   /** The role of each node, starting with node 1. Omitted if all nodes have both roles. */
   readonly roles?: readonly NodeRole[]
+  /** Gives each node a rack of its own. */
+  readonly hasRacks?: boolean
   /** The initial Raft members: all nodes, or a single node that the others join. */
   readonly founders: 'all' | 'one'
   readonly partitions: number

@@ -39,7 +39,7 @@ export class Connections {
       for (const other of othersOf(nodeId as NodeId)) clock.gainPeer(other)
     }
     cluster.network.interceptors.push((from, to, message) => {
-      this.#carry(from, to, (message as PeerMessage).type === 'chain' ? 1 : 0, 'message')
+      this.#carry(from, to, ['chain', 'acks'].includes((message as PeerMessage).type) ? 1 : 0, 'message')
       return false
     })
   }

@@ -75,6 +75,7 @@ import type { SegmentStore } from './store.ts'
 import { loseReplica, onAck, onGap, onJournaled, onProduce, onUnfit, resumeProduces, revive, settle } from './writer.ts'
 
 export {
+  advancesByTicks,
   commitAsWriter,
   endOf,
   forgetProducers,

@@ -91,9 +91,12 @@ export function isIrreplaceable(chain: Chain, partition: PartitionId): boolean {
  * a cluster is always sent ticks, because they tell it when its lease expires.
  */
 export function needsTicks(chain: Chain): boolean {
-  const { watched, recoveries, unresumed, repairs, removals, unpublished, behind } = chain
-  const counts = watched.size + recoveries.size + unresumed.size + repairs.size + removals.size
-  return counts + unpublished.size + behind.size + chain.waitingRolls.size > 0
+  return chain.watched.size + chain.unpublished.size + chain.behind.size > 0 || advancesByTicks(chain)
+}
+
+/** Whether any work advances with ticks. Ordinary replication does not: it has only long timeouts. */
+export function advancesByTicks({ recoveries, unresumed, repairs, removals, waitingRolls, heldBytes }: Chain): boolean {
+  return recoveries.size + unresumed.size + repairs.size + removals.size + waitingRolls.size + heldBytes > 0
 }
 
 /**

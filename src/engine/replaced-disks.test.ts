@@ -111,7 +111,8 @@ test('a segment is recovered from its last replica, even if that one was never r
   await world.create('t', [2, 3, 4])
   const isRepair = (message: PeerMessage) => message.type === 'order' && message.event.type === 'repair'
   world.cluster.drops = (_to, message, from) =>
-    isRepair(message) || (from === 4 && message.type === 'chain' && message.message.type === 'ack')
+    isRepair(message) ||
+    (from === 4 && (message.type === 'acks' || (message.type === 'chain' && message.message.type === 'ack')))
   await world.write('t', ['a'])
   world.cluster.drops = (_to, message) => isRepair(message)
   for (const id of [2, 3]) await replaceImpatiently(world, id)

@@ -60,7 +60,7 @@ function begin(...restored: RestoredSegment[]) {
   const fail = () => assert.fail()
   const driver = new ChainDriver({
     isRestored: false,
-    ticker: { isResting: false, hurry: () => {} },
+    ticker: { isResting: false, isWatching: false, hurry: () => {} },
     settings: defaultChainSettings,
     ports,
     node: { metadata: new Metadata(), request: fail },

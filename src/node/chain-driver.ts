@@ -6,6 +6,7 @@
 import type { NodeId, Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { invariant, unreachable } from '../base/invariant.ts'
 import {
+  advancesByTicks,
   type Chain,
   type ChainOptions,
   createChain,
@@ -22,12 +23,12 @@ import type {
   ProduceResult,
   RestoredSegment,
 } from '../chain/events.ts'
-import type { ChainMessage, Peer } from '../chain/messages.ts'
+import type { ChainMessage, MessageOf, Peer } from '../chain/messages.ts'
 import type { PartitionId, Placement, SealReason } from '../chain/segment.ts'
 import type { ChainSettings } from '../chain/settings.ts'
 import type { ThrottleSide } from '../cluster/broker-configs.ts'
 import type { Command } from '../cluster/commands.ts'
-import type { Metadata } from '../cluster/metadata.ts'
+import { hasRacks, type Metadata } from '../cluster/metadata.ts'
 import { HeldPeerMessages } from './held-messages.ts'
 import type { NodeObserver, NodePorts } from './ports.ts'
 import { ReplicationThrottle } from './replication-throttle.ts'
@@ -51,7 +52,7 @@ export interface ChainDriverOptions {
   readonly propose: (proposal: number, command: ChainCommand) => void
   readonly place: (partition: PartitionId, reason: SealReason, avoid: readonly NodeId[]) => Placement | null
   readonly onHalt: (sentence: string) => void
-  readonly ticker: Pick<Ticker, 'isResting' | 'hurry'>
+  readonly ticker: Pick<Ticker, 'isResting' | 'isWatching' | 'hurry'>
 }
 
 /** The request id of produce requests with acks=0, which have no callback. Their results are discarded. */
@@ -65,6 +66,8 @@ export class ChainDriver {
   #throttles: Readonly<Record<ThrottleSide, ReplicationThrottle>> | null = null
   readonly #heldMessages: HeldPeerMessages
   readonly #queuedEvents: ChainEvent[] = []
+  /** Only with racks may a consumer read from a follower, and so wait for its commit offset. Updated at each tick. */
+  #hasRacks = false
   #isStepping = false
   #lastToken = noToken
   readonly #produceCallbacks = new Map<number, OnResult>()
@@ -86,10 +89,14 @@ export class ChainDriver {
     return this.#chain
   }
 
-  get needsTicks(): boolean {
-    if (this.#chain === null || this.#throttles === null) return false
-    if (this.#heldMessages.areAny) return true
-    return needsTicks(this.#chain) || this.#throttles.leader.isWaiting || this.#throttles.follower.isWaiting
+  /** The slowest tick rate that is sufficient for replication now. */
+  get pace(): 'busy' | 'watching' | 'resting' {
+    const chain = this.#chain
+    if (chain === null || this.#throttles === null) return 'resting'
+    const isThrottled = this.#throttles.leader.isWaiting || this.#throttles.follower.isWaiting
+    const isCommitAwaited = this.#hasRacks && chain.unpublished.size > 0
+    if (isThrottled || isCommitAwaited || this.#heldMessages.areAny || advancesByTicks(chain)) return 'busy'
+    return needsTicks(chain) || this.#heldMessages.hasRiders ? 'watching' : 'resting'
   }
 
   begin(
@@ -130,12 +137,14 @@ export class ChainDriver {
   }
 
   feed(event: ChainEvent): void {
+    if (event.type === 'tick') this.#hasRacks = hasRacks(this.#options.node.metadata.nodes)
     if (event.type === 'message') this.#receive(event)
     else this.#feed(event)
     if (event.type === 'durable') this.#heldMessages.release()
     else if (event.type === 'tick') this.#heldMessages.tick(event.nowMs)
     const { ticker } = this.#options
-    if (ticker.isResting && this.needsTicks) ticker.hurry()
+    const pace = ticker.isResting || ticker.isWatching ? this.pace : 'resting'
+    if (pace !== 'resting') ticker.hurry(pace)
     if (event.type !== 'tick' || this.#chain === null) return
     this.#throttles?.leader.tick()
     this.#throttles?.follower.tick()
@@ -177,8 +186,28 @@ export class ChainDriver {
       const partition = chain?.segments.get(message.segment)?.partition
       if (partition !== undefined) this.#throttles?.leader.replied(to, partition, message)
     }
-    if (channel === 'data') this.#heldMessages.send(to, message, this.#ports.store.isPaced === true)
-    else this.#ports.network.send(to, channel, { type: 'chain', message })
+    if (channel !== 'data') this.#ports.network.send(to, channel, { type: 'chain', message })
+    else if (message.type === 'commits' && !this.#hasRacks) this.#heldMessages.ride(to, message)
+    else this.#heldMessages.send(to, message, this.#ports.store.isPaced === true)
+  }
+
+  /** Sends each node the acknowledgements of one sync in one message. Returns the other effects. */
+  #sendAcks(effects: readonly ChainEffect[]): ChainEffect[] {
+    const others: ChainEffect[] = []
+    const byNode = new Map<NodeId, MessageOf<'ack'>[]>()
+    for (const effect of effects) {
+      if (effect.do !== 'send' || effect.message.type !== 'ack') others.push(effect)
+      else if (byNode.get(effect.to)?.push(effect.message) === undefined) byNode.set(effect.to, [effect.message])
+    }
+    for (const [to, acks] of byNode) {
+      this.#heldMessages.releaseBefore(to)
+      this.#ports.network.send(
+        to,
+        'data',
+        acks.length > 1 ? { type: 'acks', acks } : { type: 'chain', message: acks[0]! },
+      )
+    }
+    return others
   }
 
   #feed(event: ChainEvent): void {
@@ -239,7 +268,8 @@ export class ChainDriver {
   #step(chain: Chain, event: ChainEvent): void {
     const effects = step(chain, event, this.#ports.store)
     this.#observer?.onChainStep(event, effects)
-    for (const effect of effects) this.#perform(effect)
+    const isSyncOfMany = event.type === 'durable' && effects.length > 1
+    for (const effect of isSyncOfMany ? this.#sendAcks(effects) : effects) this.#perform(effect)
   }
 
   #perform(effect: ChainEffect): void {

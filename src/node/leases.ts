@@ -121,6 +121,12 @@ export class NodeLeases {
     if (this.#knowsLength) this.#adjustLength(nowMs)
   }
 
+  /** On the leader: whether a lease that it has granted will have ended by then, unless it is renewed. */
+  expiresBy(atMs: number): boolean {
+    for (const { untilMs, isExpired } of this.grantor.nodes.values()) if (!isExpired && untilMs <= atMs) return true
+    return false
+  }
+
   /** Whether this leader has applied every change of the lease length that earlier leaders may have acted on. */
   get #knowsLength(): boolean {
     return this.#node.applied >= this.#inheritedIndex

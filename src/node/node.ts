@@ -36,7 +36,7 @@ import { LinearizableReads } from './linearizable-reads.ts'
 import { PartitionTrafficMeter } from './load-meter.ts'
 import { placeNextSegment, withinReach } from './next-segment.ts'
 import { NodePartitions } from './partitions.ts'
-import type { PeerMessage } from './peer-messages.ts'
+import { type PeerMessage, singleAcks } from './peer-messages.ts'
 import { PeerStates } from './peer-states.ts'
 import type { IncarnationIdentity, NodePorts, NodeSettings, NodeStart } from './ports.ts'
 import { MetadataProposals } from './proposals.ts'
@@ -546,6 +546,9 @@ export class Node implements NodeView {
       case 'chain':
         this.#chain.feed({ type: 'message', from, message: message.message })
         break
+      case 'acks':
+        for (const ack of singleAcks(message)) this.#receive(from, ack)
+        break
       case 'propose':
         this.#proposals.take(message)
         break
@@ -613,7 +616,11 @@ export class Node implements NodeView {
     const isWaiting = !this.#proposals.isEmpty || !this.#reads.isEmpty || !this.isRegistered
     if (isWaiting) return 'busy'
     if (this.#raft.isAlone && this.others.length === 0) return 'asleep'
-    return this.#chain.needsTicks ? 'busy' : 'resting'
+    const { pace } = this.#chain
+    if (pace !== 'watching') return pace
+    // No step of a failover waits for a rare tick.
+    const nextMs = this.ports.clock.monotonicMs() + this.settings.raftTickMs
+    return this.#peers.lost.size > 0 || this.#leases.expiresBy(nextMs) ? 'busy' : pace
   }
 
   // ── applying metadata

@@ -4,7 +4,7 @@
  * (`wire/peer.ts`).
  */
 
-import type { LogIndex } from '../base/ids.ts'
+import type { LogIndex, Offset } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import { chainCodec } from '../chain/message-codec.ts'
 import { payloadOf } from '../chain/payload.ts'
@@ -14,7 +14,7 @@ import type { Symptom } from '../cluster/control/sickness.ts'
 import type { Refusal } from '../cluster/outcome.ts'
 import { diskId, nodeId, placement, replica, sealReason, segmentId } from '../cluster/state/record-tables.ts'
 import { raftCodec } from '../raft/message-codec.ts'
-import { betweenNodes, type Kinds, kind, PeerMessageUnionCodec } from '../wire/kinds.ts'
+import { betweenNodes, type Kinds, kind, PeerMessageUnionCodec, peerVersions } from '../wire/kinds.ts'
 import {
   array,
   type Body,
@@ -79,7 +79,18 @@ const conditions = {
   symptoms: tagged(31, 0, array(struct({ kind: string as Type<Symptom['kind']>, nodeId, peerId: nodeId })), []),
 }
 
+/** The first protocol version with `acks`. A node with an earlier one gets them singly. */
+export const acksVersion = 3
+
 const kinds: Kinds<OwnMessage> = {
+  acks: kind(
+    48,
+    message({
+      ...named('Acks'),
+      versions: [acksVersion, peerVersions[1]],
+      body: { acks: array(struct({ segment: segmentId, epoch: int64, end: int64 as Type<Offset> })) },
+    }),
+  ),
   propose: kind(
     64,
     message({

@@ -4,7 +4,7 @@
  */
 
 import type { DiskId, LogIndex, NodeId, TopicId } from '../base/ids.ts'
-import type { ChainMessage, Peer } from '../chain/messages.ts'
+import type { ChainMessage, MessageOf, Peer } from '../chain/messages.ts'
 import type { Outcome } from '../cluster/commands.ts'
 import type { BalanceStatus, LoadReport } from '../cluster/control/load-reports.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
@@ -14,6 +14,8 @@ import type { Message as RaftMessage } from '../raft/messages.ts'
 export type PeerMessage =
   | { readonly type: 'raft'; readonly message: RaftMessage }
   | { readonly type: 'chain'; readonly message: ChainMessage }
+  /** The acknowledgements of several segments after one sync. */
+  | { readonly type: 'acks'; readonly acks: readonly Omit<MessageOf<'ack'>, 'type'>[] }
   /** A command for the Raft leader. A node that is not the leader forwards it once. */
   | {
       readonly type: 'propose'
@@ -114,4 +116,8 @@ export type PeerMessage =
 /** The sender's identity. The connection's handshake establishes it, and it is passed along with each message. */
 export interface Sender extends Peer {
   readonly clusterId: string
+}
+
+export function singleAcks({ acks }: Extract<PeerMessage, { readonly type: 'acks' }>): PeerMessage[] {
+  return acks.map(({ segment, epoch, end }) => ({ type: 'chain', message: { type: 'ack', segment, epoch, end } }))
 }

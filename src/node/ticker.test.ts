@@ -60,3 +60,12 @@ test("an idle node wakes within one tick when work arrives, without slowing Raft
 test("a long stall of the process advances Raft's timers by only one heartbeat interval", () => {
   assert.deepEqual(begin(() => 'busy').run(5000, 5000), [1, nodeSettings.raft.heartbeatTicks])
 })
+
+test("a node with only timeouts to watch wakes once for each of Raft's ticks, except for a second after a stall", () => {
+  const { run } = begin(() => 'watching')
+  assert.deepEqual(run(1000), [20, 20])
+  run(100, 100)
+  assert.deepEqual(run(1000), [200, 20])
+  run(5)
+  assert.deepEqual(run(1000), [20, 20])
+})

@@ -1,6 +1,7 @@
 /**
- * A node's timer. It ticks often while something may need attention (`busy`). Otherwise a cluster node ticks once per
- * Raft heartbeat interval (`resting`), and a standalone broker ticks rarely (`asleep`).
+ * A node's timer. It ticks often while work waits for a tick (`busy`), and once per Raft tick while only timeouts do
+ * (`watching`). Otherwise a cluster node ticks once per Raft heartbeat interval (`resting`), and a standalone broker
+ * ticks rarely (`asleep`).
  */
 import type { Clock, Timer } from '../io/clock.ts'
 import type { NodeSettings } from './ports.ts'
@@ -9,7 +10,7 @@ const sleepMs = 500
 /** The node keeps ticking often for this long after an event. */
 const settledMs = 1000
 
-export type Pace = 'busy' | 'resting' | 'asleep'
+export type Pace = 'busy' | 'watching' | 'resting' | 'asleep'
 
 type TickerSettings = Pick<NodeSettings, 'tickMs' | 'raftTickMs'> & {
   readonly raft: Pick<NodeSettings['raft'], 'heartbeatTicks'>
@@ -39,6 +40,8 @@ export class Ticker {
   #stirredMs = 0
   #raftTickedMs = Number.NEGATIVE_INFINITY
   #isStopped = false
+  #lateAtMs = Number.NEGATIVE_INFINITY
+  #setMs = 0
   #dueMs = 0
 
   constructor(clock: Clock, settings: TickerSettings, ports: TickerPorts) {
@@ -51,9 +54,16 @@ export class Ticker {
     return this.#pace === 'resting'
   }
 
+  get isWatching(): boolean {
+    return this.#pace === 'watching'
+  }
+
   start(): void {
     const nowMs = this.#clock.monotonicMs()
-    this.#dueMs = nowMs + this.#set(nowMs - this.#stirredMs > settledMs ? this.#ports.pace() : 'busy')
+    const pace = nowMs - this.#stirredMs > settledMs ? this.#ports.pace() : 'busy'
+    // Only frequent ticks measure how long a node stalls (`conditions/`).
+    const isStalling = pace === 'watching' && nowMs - this.#lateAtMs <= settledMs
+    this.#dueMs = nowMs + this.#set(isStalling ? 'busy' : pace)
   }
 
   /** Switches to frequent ticks for a while, because some work has begun that may need attention. */
@@ -63,11 +73,11 @@ export class Ticker {
   }
 
   /** Brings the next tick forward. */
-  hurry(): void {
+  hurry(pace: 'busy' | 'watching' = 'busy'): void {
     // During a tick no timer is set, and the pace is chosen after it.
-    if (this.#pace === 'busy' || this.#timer === null) return
+    if (this.#pace === 'busy' || this.#pace === pace || this.#timer === null) return
     this.#timer.cancel()
-    this.#dueMs = Math.min(this.#dueMs, this.#clock.monotonicMs() + this.#set('busy'))
+    this.#dueMs = Math.min(this.#dueMs, this.#clock.monotonicMs() + this.#set(pace))
   }
 
   stop(): void {
@@ -78,11 +88,24 @@ export class Ticker {
   /** Returns the timer's delay. */
   #set(pace: Pace): number {
     if (this.#isStopped) return 0
-    const { tickMs } = this.#settings
-    const delayMs = pace === 'asleep' ? sleepMs : pace === 'busy' ? this.#busyMs() : Math.max(this.#restMs(), tickMs)
+    const nowMs = this.#clock.monotonicMs()
+    const delayMs = this.#delayMs(pace, nowMs)
     this.#pace = pace
+    this.#setMs = nowMs
     this.#timer = this.#clock.setTimer(delayMs, () => this.#tick())
     return delayMs
+  }
+
+  #delayMs(pace: Pace, nowMs: number): number {
+    if (pace === 'asleep') return sleepMs
+    if (pace === 'busy') {
+      const busyMs = this.#busyMs()
+      // A hurried node ticks when it would have, had it been busy instead of watching.
+      return this.isWatching && this.#timer !== null ? busyMs - (Math.floor(nowMs - this.#setMs) % busyMs) : busyMs
+    }
+    const { tickMs, raftTickMs, raft } = this.#settings
+    const wholeMs = (pace === 'resting' ? raft.heartbeatTicks : 1) * raftTickMs
+    return Math.max(Math.min(Math.ceil(this.#raftTickedMs + wholeMs - nowMs), wholeMs), tickMs)
   }
 
   #busyMs(): number {
@@ -91,22 +114,20 @@ export class Ticker {
     return this.#ports.isPaced?.() === true ? Math.max(tickMs, raftTickMs / 2) : tickMs
   }
 
-  #restMs(): number {
-    const wholeMs = this.#settings.raft.heartbeatTicks * this.#settings.raftTickMs
-    return Math.min(Math.ceil(this.#raftTickedMs + wholeMs - this.#clock.monotonicMs()), wholeMs)
-  }
-
   #tick(): void {
     const { raftTickMs, raft } = this.#settings
     const nowMs = this.#clock.monotonicMs()
-    // Count the Raft ticks that have passed. An idle node counts a full heartbeat interval, because the timer may fire
-    // slightly early. Never count more, because a node that stalled must not mistake that time for the leader's
-    // silence.
-    const passed = this.isResting ? raft.heartbeatTicks : Math.floor((nowMs - this.#raftTickedMs) / raftTickMs)
+    // Count the Raft ticks that have passed. Those that the timer was set for always count, because it may fire
+    // slightly early. Never count more than a heartbeat interval, because a node that stalled must not mistake that
+    // time for the leader's silence.
+    const awaited = this.isResting ? raft.heartbeatTicks : this.isWatching ? 1 : 0
+    const passed = Math.max(Math.floor((nowMs - this.#raftTickedMs) / raftTickMs), awaited)
     const raftTicks = Math.min(passed, raft.heartbeatTicks)
     if (raftTicks !== 0) this.#raftTickedMs = nowMs
+    const lateMs = nowMs - this.#dueMs
+    if (lateMs > raftTickMs / 2) this.#lateAtMs = nowMs
     this.#timer = null
-    this.#ports.tick(nowMs, raftTicks, nowMs - this.#dueMs)
+    this.#ports.tick(nowMs, raftTicks, lateMs)
     this.start()
   }
 }

@@ -13,7 +13,7 @@ import type { WireWriter } from './writer.ts'
  * The lowest and highest inter-node protocol version that this build speaks. A connection uses the highest version that
  * both sides support.
  */
-export const peerVersions = [2, 2] as const
+export const peerVersions = [2, 3] as const
 
 /**
  * The properties shared by all schemas of inter-node messages. A field that is added later starts at the version that

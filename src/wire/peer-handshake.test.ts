@@ -74,8 +74,8 @@ describe('the handshake between nodes', () => {
     for (const secret of [null, secretOf('open sesame')]) {
       const { dialer, acceptor } = meet(introductionOf(3, { secret }), introductionOf(1, { secret }))
       assert.ok(dialer.is === 'agreed' && acceptor.is === 'agreed')
-      assert.deepEqual(dialer.agreement, { peer: factsOf(1), channel: 'data', version: 2 })
-      assert.deepEqual(acceptor.agreement, { peer: factsOf(3), channel: 'data', version: 2 })
+      assert.deepEqual(dialer.agreement, { peer: factsOf(1), channel: 'data', version: 3 })
+      assert.deepEqual(acceptor.agreement, { peer: factsOf(3), channel: 'data', version: 3 })
     }
   })
 

@@ -387,6 +387,7 @@ export class HeldBack {
 
 /** Whether this is a chain message of one of `types`. Without `types`, any chain message matches. */
 export function isChain(message: PeerMessage, ...types: readonly ChainMessage['type'][]): boolean {
+  if (message.type === 'acks') return types.length === 0 || types.includes('ack')
   return message.type === 'chain' && (types.length === 0 || types.includes(message.message.type))
 }
 

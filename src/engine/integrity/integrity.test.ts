@@ -193,7 +193,7 @@ describe('one corrupt replica among three of a sealed segment', () => {
     await world.lead(1)
     await world.fill(false)
     await world.seal()
-    world.cluster.drops = (to, { type }) => to === 3 && type === 'chain'
+    world.cluster.drops = (to, { type }) => to === 3 && (type === 'chain' || type === 'acks')
     await world.fill(false)
     await world.seal()
     const path = world.pathOf(1)

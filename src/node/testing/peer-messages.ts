@@ -172,6 +172,7 @@ const order: fc.Arbitrary<Extract<OwnMessage, { readonly type: 'order' }>['event
   }),
 )
 const ownMessages: Fields<OwnMessage> = {
+  acks: fc.record({ acks: fc.array(fc.record({ ...ofSegment, end: offset }), { maxLength: 3 }) }),
   propose: fc.record({ requestId: topicId, command: bytes, origin: nodeId, hops: fc.nat(3) }),
   proposed: fc.record({
     requestId: topicId,

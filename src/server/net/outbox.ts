@@ -33,11 +33,10 @@ function flushOutboxes(): void {
 export class ResponseOutbox<T extends Outgoing> {
   readonly #socket: Socket
   readonly #onDone: (response: T, isSent: boolean) => void
-  /**
-   * The socket's file descriptor, which stays the same until the socket is destroyed. Null if all writes must go
-   * through Node's stream.
-   */
-  readonly #descriptor: number | null
+  /** False if all writes must go through Node's stream. */
+  readonly #isPlain: boolean
+  /** The socket's file descriptor, which stays the same from when it has connected until it is destroyed. */
+  #descriptor: number | null = null
   #buffered: T[] = []
   #bufferedBytes = 0
 
@@ -45,14 +44,20 @@ export class ResponseOutbox<T extends Outgoing> {
   constructor(socket: Socket, done: (response: T, isSent: boolean) => void) {
     this.#socket = socket
     this.#onDone = done
-    const isPlain = !('encrypted' in socket) && process.platform === 'linux' && process.versions['bun'] === undefined
-    this.#descriptor = isPlain ? descriptorOf(socket) : null
+    this.#isPlain = !('encrypted' in socket) && process.platform === 'linux' && process.versions['bun'] === undefined
   }
 
   add(response: T): void {
     if (this.#buffered.push(response) === 1 && outboxesToFlush.push(this) === 1) nextTick(flushOutboxes)
     this.#bufferedBytes += response.length
     if (this.#bufferedBytes >= bufferedBytesMax) this.flush()
+  }
+
+  /** Like `add` and `flush`, for a caller that does its own batching. */
+  write(response: T): void {
+    this.#buffered.push(response)
+    this.#bufferedBytes += response.length
+    this.flush()
   }
 
   /** Writes the buffered responses. Call it before any other code writes to the socket or ends it. */
@@ -71,7 +76,9 @@ export class ResponseOutbox<T extends Outgoing> {
   /** Returns how many bytes the kernel accepted. */
   #writeDirectly(chunks: readonly Buffer[]): number {
     const socket = this.#socket
-    if (this.#descriptor === null || !socket.writable || socket.writableLength > 0) return 0
+    if (!this.#isPlain || socket.connecting || !socket.writable || socket.writableLength > 0) return 0
+    this.#descriptor ??= descriptorOf(socket)
+    if (this.#descriptor === null) return 0
     try {
       return chunks.length === 1
         ? writeSync(this.#descriptor, chunks[0] as Buffer)

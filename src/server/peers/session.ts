@@ -11,8 +11,8 @@ import { withinBudget } from '../../base/memory-budget.ts'
 import type { Peer } from '../../chain/messages.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Channel } from '../../io/network.ts'
-import { decodePeerMessage, encodePeerMessage } from '../../node/peer-codec.ts'
-import type { PeerMessage } from '../../node/peer-messages.ts'
+import { acksVersion, decodePeerMessage, encodePeerMessage } from '../../node/peer-codec.ts'
+import { type PeerMessage, singleAcks } from '../../node/peer-messages.ts'
 import { setImmediate } from '../../platform/real-time.ts'
 import type { ArrivedFrame } from '../../wire/frame.ts'
 import { type FrameUse, isRoutine, KeepAlive, type PeerKeepAlive, timingOf } from '../../wire/keep-alive.ts'
@@ -126,7 +126,9 @@ export class PeerSession {
     const { stream, keepAlive } = connection
     if (stream.waitingBytes >= withinBudget('ceiling', waitingBytesMax[channel])) return false
     if (!isRoutine(message)) keepAlive.sentMessage(this.#host.clock.monotonicMs())
-    stream.send(frameOf(message, this.#version))
+    if (message.type === 'acks' && this.#version < acksVersion) {
+      for (const ack of singleAcks(message)) stream.send(frameOf(ack, this.#version))
+    } else stream.send(frameOf(message, this.#version))
     return true
   }
 

@@ -1,22 +1,25 @@
 /**
- * Sends and receives frames over one connection between nodes. Everything sent in one event loop iteration goes out in
- * one system call, with small frames merged into one buffer. Record batches are sent without copying, and their memory
- * is pinned until the kernel has accepted them. The send queue is unbounded, so senders must check `waitingBytes`
- * first.
+ * Sends and receives frames over one connection between nodes. Everything sent in one callback, or under load in one
+ * event loop iteration, goes out in one system call, with small frames merged into one buffer. Record batches are sent
+ * without copying, and their memory is pinned until the kernel has accepted them. The send queue is unbounded, so
+ * senders must check `waitingBytes` first.
  */
 
 import type { Socket } from 'node:net'
 import type { BufferPool } from '../../base/buffer-pool.ts'
 import type { Clock } from '../../io/clock.ts'
-import { setImmediate } from '../../platform/real-time.ts'
+import { nextTick, setImmediate } from '../../platform/real-time.ts'
 import { type ArrivedFrame, FrameReader } from '../../wire/frame.ts'
 import { type PeerFrame, peerFrameBytesMin, type ReceivedFrame, readPeerFrame } from '../../wire/peer.ts'
 import { handshakeBytesMax } from '../../wire/peer-handshake.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
+import { type Outgoing, ResponseOutbox } from '../net/outbox.ts'
 import type { ReadBufferSource } from './transport.ts'
 
 /** A chunk up to this size costs less to copy than to pass to the kernel separately. */
 const copiedBytesMax = 2048
+/** A connection that was written to within this time is under load. */
+const loadedMs = 1
 /** The maximum frame size of an authenticated peer. */
 const frameBytesMax = 256 << 20
 
@@ -29,6 +32,7 @@ export interface StreamOwner {
 
 export class PeerStream {
   readonly #socket: Socket
+  readonly #outbox: ResponseOutbox<Outgoing & { readonly tasks: readonly (() => void)[] }>
   readonly #clock: Clock
   #owner: StreamOwner
   readonly #limits = { bytesMin: peerFrameBytesMin, bytesMax: handshakeBytesMax }
@@ -37,7 +41,7 @@ export class PeerStream {
   #isOpen = true
   #error: Error | null = null
 
-  /** The chunks queued in this event loop iteration. */
+  /** The chunks queued since the last write. */
   #chunks: Buffer[] = []
   #chunkBytes = 0
   #sentTasks: (() => void)[] = []
@@ -57,6 +61,10 @@ export class PeerStream {
     this.heardAtMs = clock.monotonicMs()
     this.spokeAtMs = this.heardAtMs
     this.#socket = makeSocket(() => (this.#isPaused ? null : this.#frames.room()))
+    this.#outbox = new ResponseOutbox(this.#socket, ({ length, tasks }) => {
+      this.#unsentBytes -= length
+      for (const task of tasks) task()
+    })
     this.#socket.on('data', chunk => this.#onData(chunk))
     this.#socket.on('error', error => {
       this.#error ??= error
@@ -96,7 +104,8 @@ export class PeerStream {
     if (onSent !== undefined) this.#sentTasks.push(onSent)
     if (this.#isFlushDue) return
     this.#isFlushDue = true
-    setImmediate(() => this.#flush())
+    if (this.#clock.monotonicMs() - this.spokeAtMs < loadedMs) setImmediate(() => this.#flush())
+    else nextTick(() => this.#flush())
   }
 
   /** Stops delivering frames until `resume`, which applies backpressure to the peer. */
@@ -135,21 +144,13 @@ export class PeerStream {
   #flush(): void {
     this.#isFlushDue = false
     if (this.#chunks.length === 0) return
-    const [chunks, bytes, tasks] = [gathered(this.#chunks), this.#chunkBytes, this.#sentTasks]
+    const frames = { chunks: gathered(this.#chunks), length: this.#chunkBytes, tasks: this.#sentTasks }
     this.#chunks = []
     this.#chunkBytes = 0
     this.#sentTasks = []
-    this.#unsentBytes += bytes
+    this.#unsentBytes += frames.length
     this.spokeAtMs = this.#clock.monotonicMs()
-    const last = chunks.length - 1
-    if (last > 0) this.#socket.cork()
-    for (let i = 0; i < last; i++) this.#socket.write(chunks[i] as Buffer)
-    // The callback runs on both success and failure.
-    this.#socket.write(chunks[last] as Buffer, () => {
-      this.#unsentBytes -= bytes
-      for (const task of tasks) task()
-    })
-    if (last > 0) this.#socket.uncork()
+    this.#outbox.write(frames)
   }
 
   #onData(chunk: Buffer): void {
