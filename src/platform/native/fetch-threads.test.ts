@@ -253,12 +253,18 @@ describe('the fetch threads', { skip }, () => {
     assert.ok((await all).equals(content.subarray(0, mib)))
     assert.equal(await none.reads?.read(0, [Buffer.alloc(1)], 0, mib, from(0)), null)
 
-    const [threads, one, numbers] = [addOn.pool(1), [Buffer.alloc(1)], [0, 1, 0, 0, 0, 0, 0]]
-    assert.throws(() => addOn.send(threads, -1, one, []), /no descriptor/)
-    assert.throws(() => addOn.send(threads, -1, [], []), /wrong arguments/)
-    assert.throws(() => addOn.send(threads, -1, Array(1025).fill(one[0]), []), /wrong arguments/)
-    assert.throws(() => addOn.send(threads, -1, ['text' as never], []), /wrong buffers/)
-    assert.throws(() => addOn.read(threads, -1, one, numbers, null), /wrong arguments/)
-    assert.throws(() => addOn.read(threads, -1, one, numbers.with(0, -1), batchWalker()), /wrong numbers/)
+    const threads = addOn.pool(1)
+    const one = [Buffer.alloc(1)]
+    const range = { position: 0, pieceBytes: 1, base: 0, leaderEpoch: 0, limit: 0 }
+    assert.throws(() => addOn.send(threads, -1, one), /no descriptor/)
+    assert.throws(() => addOn.send(threads, -1, []), /wrong arguments/)
+    assert.throws(() => addOn.send(threads, -1, Array(1025).fill(one[0])), /wrong arguments/)
+    assert.throws(() => addOn.send(threads, -1, ['text' as never]), /wrong buffers/)
+    assert.throws(() => addOn.read(threads, -1, one, range, null), /wrong arguments/)
+    assert.throws(() => addOn.read(threads, -1, one, { ...range, position: -1 }, batchWalker()), /wrong numbers/)
+    assert.throws(
+      () => addOn.read(threads, -1, one, { ...range, limit: undefined as never }, batchWalker()),
+      /wrong numbers/,
+    )
   })
 })

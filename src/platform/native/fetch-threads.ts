@@ -6,23 +6,28 @@
 import { readFile } from 'node:fs/promises'
 import { availableParallelism } from 'node:os'
 import { Slots } from '../../base/concurrently.ts'
-import type { Offset } from '../../base/ids.ts'
 import type { ThreadReads } from '../disk/disk.ts'
 import type { ThreadSend } from '../sockets/thread-writes.ts'
 import { type LoadOptions, loadAddOn } from './add-on.ts'
 
-type Job = (
-  pool: unknown,
-  fd: number,
-  buffers: readonly Buffer[],
-  numbers: readonly number[],
-  walker?: unknown,
-) => Promise<readonly [number, number, number]>
+interface Range {
+  readonly position: number
+  readonly pieceBytes: number
+  readonly base: number
+  readonly leaderEpoch: number
+  readonly limit: number
+}
 
 export interface FetchThreadsAddOn {
   readonly pool: (threadsMax: number) => unknown
-  readonly read: Job
-  readonly send: Job
+  readonly read: (
+    pool: unknown,
+    fd: number,
+    buffers: readonly Buffer[],
+    range: Range,
+    walker: unknown,
+  ) => ReturnType<ThreadReads['read']>
+  readonly send: (pool: unknown, fd: number, chunks: readonly Buffer[]) => Promise<number>
   readonly view: (memory: Buffer) => Buffer
 }
 
@@ -57,9 +62,7 @@ export function fetchThreadsOf(addOn: FetchThreadsAddOn, walker: unknown): Fetch
     { base, leaderEpoch, limit = unlimited },
   ) => {
     try {
-      const numbers = [position, pieceBytes, base, leaderEpoch, limit, unlimited, unlimited]
-      const [end, bytes, maxTimestamp] = await addOn.read(readers, fd, buffers, numbers, walker)
-      return { end: end as Offset, bytes, maxTimestamp }
+      return await addOn.read(readers, fd, buffers, { position, pieceBytes, base, leaderEpoch, limit }, walker)
     } catch {
       return null
     }
@@ -68,7 +71,7 @@ export function fetchThreadsOf(addOn: FetchThreadsAddOn, walker: unknown): Fetch
     sends.use(async () => {
       const fd = descriptor()
       try {
-        return fd === null ? 0 : (await addOn.send(senders, fd, chunks, []))[0]
+        return fd === null ? 0 : await addOn.send(senders, fd, chunks)
       } catch {
         return 0
       }
@@ -80,6 +83,6 @@ export function fetchThreadsOf(addOn: FetchThreadsAddOn, walker: unknown): Fetch
 async function trial(source: string) {
   const program = `
     globalThis.bytes = require('node:fs').readFileSync(${JSON.stringify(source)})
-    addOn.send(addOn.pool(1), 1, [addOn.view(bytes).subarray(0, 9), bytes.subarray(9, 999)], []).then(([n]) => console.log(String(n)))`
+    addOn.send(addOn.pool(1), 1, [addOn.view(bytes).subarray(0, 9), bytes.subarray(9, 999)]).then(n => console.log(String(n)))`
   return { program, prints: Buffer.concat([(await readFile(source)).subarray(0, 999), Buffer.from('999\n')]) }
 }
