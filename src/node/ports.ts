@@ -179,7 +179,7 @@ export interface NodeSettings {
   readonly controller: ControllerSettings
   /** The range of the factor on timeouts (`conditions/`). If absent, timeouts are fixed and no node counts as sick. */
   readonly slowdown?: { readonly min: number; readonly max: number } | undefined
-  /** The tick interval of the node's state machines while the cluster has other nodes. */
+  /** The tick interval of the node's state machines while work waits for a tick (`ticker.ts`). */
   readonly tickMs: number
   readonly raftTickMs: number
   /** The interval between the controller's checks of the cluster. */
