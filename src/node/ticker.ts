@@ -63,7 +63,7 @@ export class Ticker {
     const pace = nowMs - this.#stirredMs > settledMs ? this.#ports.pace() : 'busy'
     // Only frequent ticks measure how long a node stalls (`conditions/`).
     const isStalling = pace === 'watching' && nowMs - this.#lateAtMs <= settledMs
-    this.#dueMs = nowMs + this.#set(isStalling ? 'busy' : pace)
+    this.#dueMs = nowMs + this.#set(isStalling ? 'busy' : pace, nowMs)
   }
 
   /** Switches to frequent ticks for a while, because some work has begun that may need attention. */
@@ -77,7 +77,8 @@ export class Ticker {
     // During a tick no timer is set, and the pace is chosen after it.
     if (this.#pace === 'busy' || this.#pace === pace || this.#timer === null) return
     this.#timer.cancel()
-    this.#dueMs = Math.min(this.#dueMs, this.#clock.monotonicMs() + this.#set(pace))
+    const nowMs = this.#clock.monotonicMs()
+    this.#dueMs = Math.min(this.#dueMs, nowMs + this.#set(pace, nowMs))
   }
 
   stop(): void {
@@ -86,9 +87,8 @@ export class Ticker {
   }
 
   /** Returns the timer's delay. */
-  #set(pace: Pace): number {
+  #set(pace: Pace, nowMs: number): number {
     if (this.#isStopped) return 0
-    const nowMs = this.#clock.monotonicMs()
     const delayMs = this.#delayMs(pace, nowMs)
     this.#pace = pace
     this.#setMs = nowMs

@@ -360,10 +360,12 @@ export class TestPartition {
     this.store.flusher.kick()
     for (let i = 0; i < 60; i++) await turn()
     if (kick !== undefined) flusher.kick = kick
+    await this.settled()
   }
 
   /** Checkpoints are on their way into the journal after a flush. */
   async settled(): Promise<void> {
+    this.store.journal.writeRiders()
     const { journal } = this.store
     await until(() => journal.durableThrough === journal.nextGroupSeq - 1, 'the journal at rest')
     for (let i = 0; i < 10; i++) await turn()

@@ -156,6 +156,7 @@ export class Copies {
   async flush(): Promise<void> {
     await this.settled()
     while (await this.log.flush.flushNext(1 << 20));
+    this.store.journal.writeRiders()
     await rest()
   }
 
@@ -167,6 +168,8 @@ export class Copies {
     flusher.kick()
     await rest(60)
     flusher.kick = kick
+    this.store.journal.writeRiders()
+    await rest()
   }
 
   async offsets(segment: SegmentReplica): Promise<number[]> {
