@@ -187,8 +187,8 @@ export const mutants: readonly Mutant[] = [
     seedsMax: 60,
     bug: edit(
       'log/flushing/partition-flush.ts',
-      'this.#log.store.journal.append(new CheckpointJournalEntry(replica, touched, { aborted, durable }))',
-      'durable()\n    this.#log.options.writes.tell()\n    this.#log.store.journal.append(new CheckpointJournalEntry(replica, touched, { aborted }))',
+      'const checkpoint = new CheckpointJournalEntry(replica, touched, { aborted, durable })',
+      'durable()\n    this.#log.options.writes.tell()\n    const checkpoint = new CheckpointJournalEntry(replica, touched, { aborted })',
     ),
   },
   {

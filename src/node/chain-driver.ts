@@ -197,7 +197,8 @@ export class ChainDriver {
     const byNode = new Map<NodeId, MessageOf<'ack'>[]>()
     for (const effect of effects) {
       if (effect.do !== 'send' || effect.message.type !== 'ack') others.push(effect)
-      else if (byNode.get(effect.to)?.push(effect.message) === undefined) byNode.set(effect.to, [effect.message])
+      else if (byNode.has(effect.to)) byNode.get(effect.to)?.push(effect.message)
+      else byNode.set(effect.to, [effect.message])
     }
     for (const [to, acks] of byNode) {
       this.#heldMessages.releaseBefore(to)

@@ -17,7 +17,7 @@ import type { Command } from '../cluster/commands.ts'
 import type { FreeSpace } from '../cluster/control/free-space.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
 import { hasLeft } from '../cluster/departures.ts'
-import { hasRacks, Metadata } from '../cluster/metadata.ts'
+import { Metadata } from '../cluster/metadata.ts'
 import type { Outcome } from '../cluster/outcome.ts'
 import type { RaftStatus } from '../cluster/raft-status.ts'
 import { lostStateText, RefusedDiskError } from '../cluster/refused-disk.ts'
@@ -45,7 +45,7 @@ import { NodeRegistration } from './registration.ts'
 import { type Request, requestError } from './requests.ts'
 import { backupsMs, catchUpMs, electionMsMax, handOverMs, proposeMs, slownessMsMax } from './settings.ts'
 import { isDurableInStore, MetadataUploadTracker } from './stored-metadata.ts'
-import { type Pace, Ticker } from './ticker.ts'
+import { isPaced, type Pace, paceOf, Ticker } from './ticker.ts'
 import { draw, type NodeView } from './view.ts'
 import { DiskRollbackDetector } from './witnesses.ts'
 
@@ -90,8 +90,7 @@ export class Node implements NodeView {
       tick: (nowMs, raftTicks, lateMs) => this.#enter(() => this.#tick(nowMs, raftTicks, lateMs)),
       pace: () => this.#pace,
       slowdown: () => this.conditions.own.slowdown,
-      // Without racks no consumer reads from a follower, so none waits for the commit offsets that a tick sends.
-      isPaced: () => ports.store.isPaced === true || (ports.store.isLoaded === true && !hasRacks(this.metadata.nodes)),
+      isPaced: () => isPaced(this),
     })
     this.#applied = new AppliedMetadata(ports, raft.snapshot)
     this.#witnesses = new DiskRollbackDetector(this)
@@ -613,14 +612,8 @@ export class Node implements NodeView {
   }
 
   get #pace(): Pace {
-    const isWaiting = !this.#proposals.isEmpty || !this.#reads.isEmpty || !this.isRegistered
-    if (isWaiting) return 'busy'
-    if (this.#raft.isAlone && this.others.length === 0) return 'asleep'
-    const { pace } = this.#chain
-    if (pace !== 'watching') return pace
-    // No step of a failover waits for a rare tick.
-    const nextMs = this.ports.clock.monotonicMs() + this.settings.raftTickMs
-    return this.#peers.lost.size > 0 || this.#leases.expiresBy(nextMs) ? 'busy' : pace
+    const parts = { raft: this.#raft, chain: this.#chain, leases: this.#leases, peers: this.#peers }
+    return this.#proposals.isEmpty && this.#reads.isEmpty ? paceOf(this, parts) : 'busy'
   }
 
   // ── applying metadata

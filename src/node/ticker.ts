@@ -3,8 +3,10 @@
  * (`watching`). Otherwise a cluster node ticks once per Raft heartbeat interval (`resting`), and a standalone broker
  * ticks rarely (`asleep`).
  */
+import { hasRacks } from '../cluster/metadata.ts'
 import type { Clock, Timer } from '../io/clock.ts'
 import type { NodeSettings } from './ports.ts'
+import type { NodeView } from './view.ts'
 
 const sleepMs = 500
 /** The node keeps ticking often for this long after an event. */
@@ -131,3 +133,25 @@ export class Ticker {
     this.start()
   }
 }
+
+interface NodeParts {
+  readonly raft: { readonly isAlone: boolean }
+  readonly chain: { readonly pace: Pace }
+  readonly leases: { expiresBy(atMs: number): boolean }
+  readonly peers: { readonly lost: ReadonlySet<unknown> }
+}
+
+/** The slowest tick rate that is sufficient while no request waits for the metadata. */
+export function paceOf(node: NodeView, { raft, chain, leases, peers }: NodeParts): Pace {
+  if (!node.isRegistered) return 'busy'
+  if (raft.isAlone && node.others.length === 0) return 'asleep'
+  const { pace } = chain
+  if (pace !== 'watching') return pace
+  // No step of a failover waits for a rare tick.
+  const nextMs = node.ports.clock.monotonicMs() + node.settings.raftTickMs
+  return peers.lost.size > 0 || leases.expiresBy(nextMs) ? 'busy' : pace
+}
+
+/** Without racks no consumer reads from a follower, so none waits for the commit offsets that a tick sends. */
+export const isPaced = ({ ports: { store }, metadata }: NodeView): boolean =>
+  store.isPaced === true || (store.isLoaded === true && !hasRacks(metadata.nodes))

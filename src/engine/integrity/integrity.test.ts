@@ -147,8 +147,8 @@ describe('one corrupt replica among three of a sealed segment', () => {
     flipIn(1)(world.filesOf(3), path)
     await world.until('it does not count', () => world.chain()[0]?.complete?.length === 2)
     assert.equal(world.cluster.node(3).engine.figures().integrity.corrupt, 1)
-    world.events.length = 0
-    await world.damageAtRest({ 3: () => {} })
+    // The node may report until it has stopped.
+    await world.damageAtRest({ 3: () => void world.events.splice(0) })
     for (let i = 0; i < 100; i++, await world.wait(20)) assert.deepEqual(world.chain()[0]?.complete?.toSorted(), [1, 2])
     assert.deepEqual(world.told('not repaired'), [3])
     await world.until('it is out of the ISR', () => `${world.partition(1).inSyncReplicas.toSorted()}` === '1,2', 6000)
