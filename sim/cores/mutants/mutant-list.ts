@@ -25,7 +25,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
   searched('elections', 'a heartbeat commits entries that the follower has not acknowledged', 101),
   searched('elections', 'answers a read before an entry of the own term is committed', 21),
   searched('elections', 'counts the entries of learners', 60),
-  searched('elections', 'accepts a node with a new disk as the same Raft member', 284),
+  searched('elections', 'accepts a node with a new disk as the same Raft member', 5),
   searched('close', 'sends its vote before it is durable', 4),
   searched('close', 'asks for votes before its own is durable', 4),
   searched('close', 'acknowledges entries before they are durable', 2),
@@ -179,7 +179,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
     ),
   ]),
   // ── replicas of sealed segments
-  planted('rivals', 'counts a copy before it is durable', 29, [
+  planted('rivals', 'counts a copy before it is durable', 105, [
     chain(
       'repair.ts',
       'else if (local.isSealDurable) tell(context, repair)',
