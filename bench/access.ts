@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util'
 import { AclAuthorizer } from '../src/broker/access/acl-authorizer.ts'
 import { type Access, accessRules, allowAll } from '../src/broker/access/api-permissions.ts'
 import { SecurityState } from '../src/cluster/security-state.ts'
-import { SecurityStore } from '../src/engine/api/security-store.ts'
+import { SecurityApi } from '../src/engine/api/security-api.ts'
 import { operations, patternTypes, permissions, resourceTypes } from '../src/security/acl.ts'
 import { printMachine } from './machine.ts'
 
@@ -30,11 +30,11 @@ for (let i = 0; i < rules; i++) {
     permission: permissions.ALLOW,
   })
 }
-const store = new SecurityStore(
+const security = new SecurityApi(
   () => state,
   () => Promise.reject(new Error('nothing is changed')),
 )
-const acls = new AclAuthorizer(store, { hasAuthorizer: false, superUsers: new Set(), isOpenWithoutRules: false })
+const acls = new AclAuthorizer(security, { hasAuthorizer: false, superUsers: new Set(), isOpenWithoutRules: false })
 /** Those of one user. */
 const names = Array.from({ length: Math.min(rules / users, 100) }, (_, i) => `topic-${i * users + 1}`)
 

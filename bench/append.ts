@@ -35,7 +35,8 @@ const { values } = parseArgs({
     serve: { type: 'string' },
   },
 })
-const [writers, seconds] = [Number(values.writers), Number(values.seconds)]
+const writers = Number(values.writers)
+const seconds = Number(values.seconds)
 const rateRow = embeddedRow(writers)
 
 await (values.serve === undefined ? main() : serve(values.serve))

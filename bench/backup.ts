@@ -48,7 +48,8 @@ async function measure(paced: Paced): Promise<void> {
   await sleep(calmMs)
   const produce = (seconds: number) =>
     paced.produce({ rate: Number(values.rate), seconds }, tidelog.port, 'paced', valueBytes)
-  const [without, beside]: [Sample[], Sample[]] = [[], []]
+  const without: Sample[] = []
+  const beside: Sample[] = []
   const idleShare = watchIdle()
   for (let time = 0; time < Number(values.times); time++) {
     const before = await produce(secondsWithout)

@@ -8,7 +8,7 @@ import type { ChainEffect, ChainEvent, NewBatch } from '../src/chain/events.ts'
 import type { ChainMessage, Peer } from '../src/chain/messages.ts'
 import type { Partition, PartitionId, Segment } from '../src/chain/segment.ts'
 import { chainSettings } from '../src/chain/settings.ts'
-import type { SegmentStore } from '../src/chain/store.ts'
+import type { SegmentStorage } from '../src/chain/storage.ts'
 
 const partitions = 6
 const nodes = 3
@@ -58,7 +58,7 @@ function recordOf(index: number): Partition {
 }
 
 /** The steady path reads nothing back. */
-const store: SegmentStore = {
+const storage: SegmentStorage = {
   read: () => [],
   summary: () => null,
   mayEnd: () => true,
@@ -80,7 +80,7 @@ class Meter {
 
   step(what: string, chain: Chain, event: ChainEvent): ChainEffect[] {
     const start = process.hrtime.bigint()
-    const effects = step(chain, event, store)
+    const effects = step(chain, event, storage)
     const ns = Number(process.hrtime.bigint() - start)
     const cost = this.costs.get(what)
     if (cost === undefined) this.costs.set(what, { steps: 1, ns })
@@ -114,7 +114,7 @@ function run(meter: Meter, count: number, isIdempotent: boolean): void {
   }
   for (let index = 0; index < partitions; index++) {
     for (const chain of chains)
-      step(chain, { type: 'metadata', partition: partitionOf(index), record: recordOf(index) }, store)
+      step(chain, { type: 'metadata', partition: partitionOf(index), record: recordOf(index) }, storage)
   }
   const ids = Array.from({ length: partitions }, (_, index) => partitionOf(index))
   for (let round = 0; round < count; round++) {
@@ -150,7 +150,7 @@ function runAlone(meter: Meter, count: number, isIdempotent: boolean): void {
     const record = recordOf(index)
     const chained = record.chain.map(segment => ({ ...segment, replicas: [peers[0]!], ackQuorum: 1 }))
     const config = { ...record.config, replicas: 1, minInsync: 1 }
-    step(chain, { type: 'metadata', partition, record: { ...record, chain: chained, config } }, store)
+    step(chain, { type: 'metadata', partition, record: { ...record, chain: chained, config } }, storage)
   }
   let write = 0
   for (let round = 0; round < count; round++) {

@@ -73,7 +73,8 @@ async function storedIn(topic: string): Promise<number> {
 
 async function measure(valueBytes: number): Promise<void> {
   const count = turnRecords(valueBytes)
-  const [topic, backlog] = [`sent-${valueBytes}`, `backlog-${valueBytes}`]
+  const topic = `sent-${valueBytes}`
+  const backlog = `backlog-${valueBytes}`
   for (const name of [topic, backlog]) await admin.createTopic(name, partitions.length)
   await programs[0]?.take({ topic: backlog, valueBytes, count, ms: turnMsMax, senders: 1, perCall: 1000 })
   const waiting = { topic: backlog, valueBytes, count: await storedIn(backlog) }

@@ -49,7 +49,8 @@ function* pieces(): Generator<FilePiece> {
       writeInt64(block, from + i * batch, at)
       at += one.length
     }
-    const [base, end] = [from as Offset, (from + blockRecords) as Offset]
+    const base = from as Offset
+    const end = (from + blockRecords) as Offset
     const file = { path: `${from}`, base, end, leaderEpoch: 0, bytes: block.length }
     for (let position = 0; position < block.length; position += pieceBytes)
       yield { file, position, bytes: block.subarray(position, position + pieceBytes) }
@@ -68,8 +69,15 @@ await useFastSums({ tell: why => console.log(`without the add-on for checksums: 
 const end = records as Offset
 const round = new CompactionRound(
   {
-    ...{ records, mapBytesMax, secret: prng.bytes(8), dirtyFrom: 0 as Offset },
-    ...{ nowMs: 0, deleteRetentionMs: 0, aborted: [], abortedInDirty: [], producers: [] },
+    records,
+    mapBytesMax,
+    secret: prng.bytes(8),
+    dirtyFrom: 0 as Offset,
+    nowMs: 0,
+    deleteRetentionMs: 0,
+    aborted: [],
+    abortedInDirty: [],
+    producers: [],
   },
   { compress, decompress },
 )

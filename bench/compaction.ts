@@ -75,8 +75,10 @@ const fillBeganMs = performance.now()
 const folders: string[] = []
 for (let i = 0; i < times; i++) {
   const topicId = await client.createTopic(tableOf(i), 1, {
-    ...{ 'cleanup.policy': 'delete', 'min.cleanable.dirty.ratio': '0.01' },
-    ...{ 'segment.bytes': segmentBytes, 'file.delete.delay.ms': 0 },
+    'cleanup.policy': 'delete',
+    'min.cleanable.dirty.ratio': '0.01',
+    'segment.bytes': segmentBytes,
+    'file.delete.delay.ms': 0,
   })
   folders.push(join(dir.path, folderOfPartition(topicId, 0)))
   await fill(client, tableOf(i))
@@ -90,7 +92,8 @@ const without: Sample[][] = []
 const beside: Sample[][] = []
 const besideBare: Sample[][] = []
 const idleShare = watchIdle()
-let [residentMax, tookAllS] = [0, 0]
+let residentMax = 0
+let tookAllS = 0
 for (let i = 0; i < times; i++) {
   const { samples: bare, result: readS } = await produceBeside(ping, readTwice(folders[i] as string))
   await sleep(goneMs)
@@ -170,7 +173,9 @@ async function compact(table: string): Promise<{ readonly removed: number; reado
   const resources = [{ resourceType: 2, resourceName: table, configs }]
   const { responses } = await client.call(apis.incrementalAlterConfigs, 1, { resources, validateOnly: false })
   if (responses[0]?.errorCode !== 0) throw new Error(responses[0]?.errorMessage ?? 'no answer')
-  let [removed, endedMs, seen] = [0, Number.POSITIVE_INFINITY, 0]
+  let removed = 0
+  let endedMs = Number.POSITIVE_INFINITY
+  let seen = 0
   while (performance.now() < endedMs + goneMs) {
     await sleep(20)
     if (!tidelog.isRunning) throw new Error(`the broker has ended: ${tidelog.stderr}`)

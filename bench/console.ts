@@ -31,7 +31,8 @@ const { values } = parseArgs({
     batch: { type: 'string', default: '150' },
   },
 })
-const [partitions, batchRecords] = [Number(values.partitions), Number(values.batch)]
+const partitions = Number(values.partitions)
+const batchRecords = Number(values.batch)
 const batches = Math.ceil(Number(values.records) / batchRecords)
 const codec = values.codec as Codec
 const megabytes = (bytes: number) => `${(bytes / 1e6).toFixed(2)} MB`
@@ -87,7 +88,8 @@ console.log(
 )
 
 for (const [name, query] of Object.entries({ 'first page': '', 'seek by time': `timeMs=${middleMs}` })) {
-  const [before, beganMs] = [readBytes(), performance.now()]
+  const before = readBytes()
+  const beganMs = performance.now()
   const { records } = await page(query)
   console.log(
     `${name}: ${records.length} records, ${megabytes(readBytes() - before)} read, ${(performance.now() - beganMs).toFixed(0)} ms`,
@@ -97,7 +99,9 @@ for (const [name, query] of Object.entries({ 'first page': '', 'seek by time': `
 const searches = { text: 'search=Anchor-4711', pattern: `match=pattern&search=${encodeURIComponent('anchor-\\d+')}` }
 for (const [name, query] of Object.entries(searches)) {
   const before = { ms: performance.now(), cpuMs: cpuMs(pid), loopMs: threadCpuMs(pid, pid), bytes: residentBytes(pid) }
-  let [found, scanned, peakBytes] = [0, 0, 0]
+  let found = 0
+  let scanned = 0
+  let peakBytes = 0
   for (let next: RecordsPage | null = null; next?.done !== true; ) {
     next = await page(next === null ? query : `${query}&cursor=${next.older.cursor}`)
     found += next.records.length

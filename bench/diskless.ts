@@ -112,7 +112,9 @@ async function cost(nodes: Machines, store: SlowS3): Promise<void> {
 /** Each partition fills four segments, so that the uploads of sealed segments count. */
 async function turn(deployment: Deployment, store: SlowS3 | null, round: number, figures: Figures): Promise<void> {
   const { column, nodes } = deployment
-  const [topic, brokers, gb] = [`cost-${round}`, addressOf(deployment), round === 0 ? gigabytes / 5 : gigabytes]
+  const topic = `cost-${round}`
+  const brokers = addressOf(deployment)
+  const gb = round === 0 ? gigabytes / 5 : gigabytes
   const segmentBytes = Math.max(Math.floor((gigabytes * 1e9) / partitions / 4.2), 1 << 20)
   await using client = await KafkaClient.connect(nodes[0]?.port as number)
   await client.createTopic(topic, partitions, { 'segment.bytes': segmentBytes })

@@ -49,7 +49,8 @@ if (wants('backlog')) {
 }
 // The first round warms the broker up.
 for (let round = 0; wants('rate') && round <= Number(values.rounds); round++) {
-  const [plain, limited] = [await rate({}), await rate({ keyConcurrency: 5 })]
+  const plain = await rate({})
+  const limited = await rate({ keyConcurrency: 5 })
   const text = ({ perSecond, cpuUs }: typeof plain) =>
     `${Math.round(perSecond)} jobs/s, ${cpuUs.toFixed(1)} µs of broker CPU each`
   const ratio = (limited.perSecond / plain.perSecond).toFixed(2)
@@ -97,7 +98,8 @@ async function rate(options: QueueOptions<string>) {
   const queue = await filled(options, count, at =>
     String(values['by-key'] ? Math.floor(at / jobsPerKey) : at % busyKeys),
   )
-  const [beganMs, cpuMs] = [performance.now(), exactCpuMs(tidelog.pid)]
+  const beganMs = performance.now()
+  const cpuMs = exactCpuMs(tidelog.pid)
   let handled = 0
   const worker = queue.work(() => void (++handled === count && worker.stop()), { concurrency: 100 })
   await worker.done

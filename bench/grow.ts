@@ -135,7 +135,9 @@ async function writesShare(client: KafkaClient, { port }: Broker): Promise<void>
 
 /** The bytes of all record batches in these files that were created before that time. Both brokers store batches as clients send them. */
 function bytesBefore(timeMs: number, pattern: string): number {
-  const [lengthAt, lengthEnd, maxTimestampAt] = [8, 12, 35]
+  const lengthAt = 8
+  const lengthEnd = 12
+  const maxTimestampAt = 35
   const header = Buffer.alloc(maxTimestampAt + 8)
   let sum = 0
   for (const path of globSync(pattern)) {

@@ -23,8 +23,22 @@ import { attempt } from './large/probe.ts'
 import { printMachine } from './machine.ts'
 
 const workloads: Readonly<Record<string, Workload>> = {
-  ...{ container, restarts, committed, aborted, 'small-batches': smallBatches, positions, replay, diskless },
-  ...{ volume, 'cold-reader': coldReader, retention, rebuild, compaction, keys, compressed, changelog },
+  container,
+  restarts,
+  committed,
+  aborted,
+  'small-batches': smallBatches,
+  positions,
+  replay,
+  diskless,
+  volume,
+  'cold-reader': coldReader,
+  retention,
+  rebuild,
+  compaction,
+  keys,
+  compressed,
+  changelog,
 }
 
 const { values, positionals } = parseArgs({

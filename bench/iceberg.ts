@@ -58,8 +58,14 @@ const schema = JSON.stringify(
   recordOf('Order', {
     id: 'long',
     placed: { type: 'long', logicalType: 'timestamp-millis' },
-    ...{ customer: 'string', email: 'string', street: 'string', city: 'string', coupon: ['null', 'string'] },
-    ...{ state: { type: 'enum', name: 'State', symbols: ['NEW', 'PAID', 'SENT'] }, gift: 'boolean', total: 'double' },
+    customer: 'string',
+    email: 'string',
+    street: 'string',
+    city: 'string',
+    coupon: ['null', 'string'],
+    state: { type: 'enum', name: 'State', symbols: ['NEW', 'PAID', 'SENT'] },
+    gift: 'boolean',
+    total: 'double',
     items: { type: 'array', items: recordOf('Item', { sku: 'string', name: 'string', count: 'int', price: 'double' }) },
   }),
 )
@@ -130,7 +136,10 @@ async function startSite(under: readonly string[] = [], format: Format = 'Avro')
     )
   const owned = stack.move()
   return {
-    ...{ dir, broker, client, batchOf },
+    dir,
+    broker,
+    client,
+    batchOf,
     rows: (topic: string) => rowCountIn(tableFolder(store, topic)),
     /** Gives each topic the same records. */
     async fill(topics: readonly string[], count: number) {

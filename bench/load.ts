@@ -95,7 +95,8 @@ async function measure(load: Load, deployments: readonly Deployment[], figures: 
   await using stack = new AsyncDisposableStack()
   const all: Opened[] = []
   for (const deployment of deployments) all.push(stack.use(await openLoad(load, deployment)))
-  const [rounds, turnMs] = [Number(values.rounds), Number(values.seconds) * 1000]
+  const rounds = Number(values.rounds)
+  const turnMs = Number(values.seconds) * 1000
   const isSteady = !values.idle && (values.together || all.length === 1)
   await during(all, async () => {
     await (values.warm === 'level' ? untilLevel(all) : sleep(Number(values.warm) * 1000))

@@ -23,7 +23,8 @@ import { residentBytes } from '../test/support/resident-memory.ts'
 import { printMachine } from './machine.ts'
 import { cpuMs } from './process.ts'
 
-const [sender, receiver] = [1, 2] as NodeId[] as [NodeId, NodeId]
+const sender = 1 as NodeId
+const receiver = 2 as NodeId
 const inFlightBytesMax = 8 << 20
 const smallBytes = 100
 const megabyte = Buffer.alloc(1 << 20)
@@ -177,7 +178,8 @@ async function stream(
   onTaken: (taken: () => void) => void,
 ): Promise<string> {
   const pids = [process.pid, child.pid as number] as const
-  let [sent, taken] = [0, 0]
+  let sent = 0
+  let taken = 0
   const run = async (ms: number) => {
     const untilMs = performance.now() + ms
     await new Promise<void>(resolve => {
@@ -196,7 +198,8 @@ async function stream(
     })
   }
   await run(forMs / 4)
-  const [startMs, start] = [performance.now(), taken]
+  const startMs = performance.now()
+  const start = taken
   const cpu = pids.map(cpuMs)
   await run(forMs)
   const count = taken - start

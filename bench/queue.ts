@@ -106,9 +106,12 @@ async function repeat(count: number, atOnce: number, call: () => Promise<unknown
 
 async function costOf({ pid, column }: JobQueue, jobs: number, run: () => Promise<void>): Promise<Cost> {
   const idleSince = watchIdle()
-  const [serverMs, client, startMs] = [exactCpuMs(pid), process.cpuUsage(), performance.now()]
+  const serverMs = exactCpuMs(pid)
+  const client = process.cpuUsage()
+  const startMs = performance.now()
   await within(stepMsMax, `${jobs} jobs of ${column}`, run())
-  const [ms, { user, system }] = [performance.now() - startMs, process.cpuUsage(client)]
+  const ms = performance.now() - startMs
+  const { user, system } = process.cpuUsage(client)
   return {
     ms: ms / jobs,
     serverMs: (exactCpuMs(pid) - serverMs) / jobs,
@@ -127,7 +130,8 @@ for (const [name, start] of Object.entries({ tidelog: startTidelog, bullmq: star
 }
 if (values.against !== undefined)
   queues.push(stack.use(await startTidelog(join(dir.path, 'against'), resolve(values.against))))
-const [figures, events] = [new Figures(), new Figures()]
+const figures = new Figures()
+const events = new Figures()
 for (let i = -Number(values.warm); i < Number(values.rounds); i++) {
   for (const queue of queues) await round(queue, i < 0 ? new Figures() : figures)
 }

@@ -76,7 +76,10 @@ const data = Buffer.alloc(200, 1)
 for (let token = 1; token <= rounds; token++) {
   // The first rounds are for the compiler.
   if (token === rounds / 6)
-    for (const kind of Object.keys(spent) as (keyof typeof spent)[]) [spent[kind], counted[kind]] = [0n, 0]
+    for (const kind of Object.keys(spent) as (keyof typeof spent)[]) {
+      spent[kind] = 0n
+      counted[kind] = 0
+    }
   run(leader, { type: 'propose', token, data })
   if (token % compactEvery > 0) continue
   for (const raft of members) run(raft, { type: 'snapshotTaken', index: (raft.handedOut - 1) as LogIndex, data })

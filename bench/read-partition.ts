@@ -24,7 +24,9 @@ export async function readPartition(
   for (let fetchOffset = 0; signal?.aborted !== true; ) {
     const asked = [{ partition, fetchOffset, partitionMaxBytes: 4 << 20 }]
     const answer = await client.call(apis.fetch, 12, {
-      ...{ maxWaitMs: 500, minBytes: 1, maxBytes: 8 << 20 },
+      maxWaitMs: 500,
+      minBytes: 1,
+      maxBytes: 8 << 20,
       topics: [{ topic, partitions: asked }],
     })
     const found = answer.responses[0]?.partitions[0]

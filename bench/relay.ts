@@ -47,7 +47,8 @@ async function start(isShared: boolean, folder?: string): Promise<Machines> {
 }
 
 async function compare(producer: Client, consumer: Client): Promise<void> {
-  const [direct, shared] = [await start(false), await start(true)]
+  const direct = await start(false)
+  const shared = await start(true)
   const release = values.release === undefined ? null : await start(false, values.release)
   const costs = new Map([direct, shared, release ?? []].flat().map(cluster => [cluster, [] as number[]]))
   // The first round warms up.
@@ -58,7 +59,8 @@ async function compare(producer: Client, consumer: Client): Promise<void> {
     }
   }
   const print = (what: string, one: Machines, other: Machines) => {
-    const [ours = [], theirs = []] = [costs.get(one), costs.get(other)]
+    const ours = costs.get(one) ?? []
+    const theirs = costs.get(other) ?? []
     const ratios = ours.map((cost, round) => cost / (theirs[round] as number))
     const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`
     const both = `${median(ours).toFixed(2)} and ${median(theirs).toFixed(2)} ms per MB`

@@ -99,7 +99,8 @@ async function countSyncsAndBytes(deployment: Deployment, requests: Requests): P
   const before = await heapCounts(deployment)
   await requests.run(count)
   const after = await heapCounts(deployment)
-  const [syncsAfter, bytes] = [await syncCount(deployment), after.bytes - before.bytes]
+  const syncsAfter = await syncCount(deployment)
+  const bytes = after.bytes - before.bytes
   return { syncs: (syncsAfter - syncs) / count, 'KB allocated': bytes / 1000 / count }
 }
 

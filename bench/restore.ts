@@ -146,7 +146,8 @@ for (let round = 0; round < Number(values.starts); round++) {
   }
 }
 for (const [at, what] of ['ready after', 'CPU time until then'].entries()) {
-  const [ofFull, ofNone] = [starts.map(one => one.full[at] as number), starts.map(one => one.none[at] as number)]
+  const ofFull = starts.map(one => one.full[at] as number)
+  const ofNone = starts.map(one => one.none[at] as number)
   const more = median(ofFull.map((ms, i) => ms - (ofNone[i] as number)))
   console.log(
     `a later start, ${what}: ${median(ofFull).toFixed(0)} ms, with nothing in the store ${median(ofNone).toFixed(0)} ms; in pairs ${more.toFixed(0)} ms more`,

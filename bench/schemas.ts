@@ -55,7 +55,8 @@ try {
   await register(count)
   const before = usedMb()
   for (const kind of ['new', 'known']) {
-    const [{ applied }, beganMs] = [broker.engine.node.metadata, performance.now()]
+    const { applied } = broker.engine.node.metadata
+    const beganMs = performance.now()
     await forEachConcurrently(8, [...Array(count).keys()], register)
     const perSecond = Math.round((1000 * count) / (performance.now() - beganMs))
     console.log(

@@ -99,7 +99,8 @@ async function measure(java: JavaProgram, broker: Broker, figures: Figures): Pro
 
 function goals(figures: Figures): string {
   const ours = (row: string): Cell => [row, columns.tidelog]
-  const [many, one] = [ours(cpuRow('share')), ours(cpuRow('share-one'))]
+  const many = ours(cpuRow('share'))
+  const one = ours(cpuRow('share-one'))
   const all = [
     ["500 a fetch: CPU, of Kafka's", 0.5, figures.ratio(many, [cpuRow('share'), columns.kafka])],
     ['500 a fetch: CPU, of a plain consumer', 3, figures.ratio(many, ours(cpuRow('consume')))],

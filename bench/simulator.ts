@@ -35,7 +35,9 @@ const steady: ClusterScenario = {
 }
 
 function measure(scenario: ClusterScenario, seeds: readonly number[]): void {
-  let [virtualMs, events, produced] = [0, 0, 0]
+  let virtualMs = 0
+  let events = 0
+  let produced = 0
   const before = process.cpuUsage()
   for (const seed of seeds) {
     const report = runCluster({ seed, scenario })

@@ -135,7 +135,10 @@ const dataDir = join(dir.path, 'data')
 const set = { 'tidelog.store.roll.ms': rollMs, 'remote.log.manager.task.interval.ms': 100 }
 const retention = { 'log.retention.check.interval.ms': 1_000, 'log.segment.delete.delay.ms': 1_000 }
 const options = {
-  ...{ dataDir, httpPort: 0, env: s3Environment, flags: ['--store', s3.storeUrl()] },
+  dataDir,
+  httpPort: 0,
+  env: s3Environment,
+  flags: ['--store', s3.storeUrl()],
   set: { ...set, ...retention },
 }
 

@@ -17,7 +17,7 @@ import type { Offset } from '../src/base/ids.ts'
 import { crc32cOfRope, ropeOf } from '../src/base/rope.ts'
 import { isUploaded } from '../src/chain/segment.ts'
 import { tuneV8 } from '../src/cli/start/v8-flags.ts'
-import type { PartitionStore } from '../src/engine/api/storage.ts'
+import type { PartitionApi } from '../src/engine/api/storage.ts'
 import { sleep } from '../src/io/clock.ts'
 import type { ObjectStore } from '../src/io/object-store.ts'
 import { partitionObjectKey } from '../src/objects/keys.ts'
@@ -77,7 +77,7 @@ function measured(store: ObjectStore) {
 }
 
 /** As many batches as asked for, of bytes that are not all alike. */
-async function fill(partition: PartitionStore): Promise<void> {
+async function fill(partition: PartitionApi): Promise<void> {
   const value = nodeRandom.bytes(batchBytes)
   const appending = new Set<Promise<unknown>>()
   for (let sent = 0; sent < bytesWanted; sent += batchBytes) {
@@ -125,10 +125,8 @@ function tell(what: string, round: Round): void {
 
 function sumUp(what: string, all: readonly Round[]): void {
   const warm = all.length > 1 ? all.slice(1) : all
-  const [share, shareOfBarest] = [
-    median(warm.map(one => shareOf(one, one.bare))),
-    median(warm.map(one => shareOf(one, one.barest))),
-  ]
+  const share = median(warm.map(one => shareOf(one, one.bare)))
+  const shareOfBarest = median(warm.map(one => shareOf(one, one.barest)))
   const speed = median(warm.map(({ ours }) => ours.megabytesPerSecond))
   console.log(
     `${what}: ${speed.toFixed(0)} MB/s, ${share.toFixed(0)} % of a bare loop, ${shareOfBarest.toFixed(0)} % of one without sums (medians)\n`,
@@ -157,7 +155,7 @@ async function filledTopic(name: string) {
   const made = await engine.createTopic({ name, partitions: 1, replicationFactor: 1, configs: overrides })
   if (made.error !== 'NONE') throw new Error(made.message)
   const { id: topicId, version, partitions } = made.topic
-  const partition = partitions[0] as PartitionStore
+  const partition = partitions[0] as PartitionApi
   const chain = () => engine.node.metadata.partition({ topicId, index: 0 })?.chain ?? []
   const sealed = () => chain().filter(({ end }) => end !== null)
   await fill(partition)

@@ -95,7 +95,8 @@ function write(results: Results): void {
 
 /** Null where it failed. */
 async function attempt(part: Part): Promise<Figures | null> {
-  const [beganMs, idleShare] = [performance.now(), watchIdle()]
+  const beganMs = performance.now()
+  const idleShare = watchIdle()
   const over = new AbortController()
   const figures = new Figures()
   const measure = async () => {

@@ -35,7 +35,10 @@ export function stageClient(root: string, client: keyof typeof descriptions, sta
   const manifest = {
     name: `tidelog-${client}`,
     description: descriptions[client],
-    ...{ version, license, type, engines },
+    version,
+    license,
+    type,
+    engines,
     exports: { ...entries, './package.json': './package.json' },
     dependencies: { '@types/node': dependencies['@types/node'] },
     ...fields,

@@ -26,10 +26,8 @@ export function manifests(): Map<string, string> {
       const words = ['template', 'tidelog', chart, '--kube-version', '1.28.0', '--values', values, ...shown]
       // Versions of Helm differ in their blank lines.
       const objects = execFileSync('helm', words, { encoding: 'utf8' }).replaceAll(/^(?:# Source: .*)?\n/gm, '')
-      const [path, input] = [
-        join(deploy, `kubernetes/${name}.yaml`),
-        instructions + origin + objects.replace(/^---\n/, ''),
-      ]
+      const path = join(deploy, `kubernetes/${name}.yaml`)
+      const input = instructions + origin + objects.replace(/^---\n/, '')
       // Helm's `toYaml` indents lists in a way that the project's formatter refuses.
       const biome = join(deploy, '../node_modules/.bin/biome')
       return [path, execFileSync(biome, ['format', `--stdin-file-path=${path}`], { input, encoding: 'utf8' })]

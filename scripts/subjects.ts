@@ -21,7 +21,7 @@ export const subjects: readonly (readonly [patterns: readonly string[], suites: 
     'store other-stores sim sim-nodes clients',
   ],
   [
-    ['src/{engine/diskless,restore/stateless,restore/from-store,objects/journal}/**'],
+    ['src/{engine/diskless,restore/stateless,restore/from-store,objects/diskless}/**'],
     'sim sim-nodes kills-stateless conformance-stateless',
   ],
   [['src/platform/native/**'], 'sanitizers kills packages'],

@@ -17,7 +17,7 @@ export const suites: Readonly<Record<string, readonly string[]>> = {
     'sim/tables/{run,writer,year}.test.ts',
     'sim/search/*-model.test.ts',
     'src/**/{walk,random-walk,soundness}.test.ts',
-    'src/{raft/core,log/recovery/recovery,cluster/control/sickness}.test.ts',
+    'src/{raft/core,log/crash-recovery/recovery,cluster/control/sickness}.test.ts',
     'src/{chain/nonsense,cluster/snapshot,cluster/control/balancer,cluster/control/controller,node/peer-codec,queues/figures}.test.ts',
     'src/log/{flushing/forwarding,reading/read,segments/sparse-index}.test.ts',
     'src/log/journal/{group-commit-policy,journal,journal-replay}.test.ts',

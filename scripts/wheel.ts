@@ -9,7 +9,8 @@ const root = join(import.meta.dirname, '..')
 /** `tag` is the platform, in the words of Python's packaging. */
 export function packWheel(broker: BrokerFiles, tag: string, target: string): void {
   const { version, description, license } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-  const [home, info] = ['tidelog/_broker', `tidelog-${version}.dist-info`]
+  const home = 'tidelog/_broker'
+  const info = `tidelog-${version}.dist-info`
   const sources = join(root, 'languages/python')
   const files = new Map<string, Buffer>()
   for (const [name, path] of filesIn(sources, ['tidelog/*.{py,typed}'])) files.set(name, readFileSync(path))

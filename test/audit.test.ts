@@ -225,7 +225,8 @@ it('the audit trail records no denial for a user who lists groups', async t => {
 
 it('the audit trail records successful and failed authentication by client certificate', async () => {
   await using dir = await tempDir()
-  const [authority, foreign] = [await TestAuthority.make(dir.path), await TestAuthority.make(dir.path, 'foreign')]
+  const authority = await TestAuthority.make(dir.path)
+  const foreign = await TestAuthority.make(dir.path, 'foreign')
   const flags = tlsFlags(await authority.files('broker'), authority)
   await using tidelog = await Tidelog.start({
     dataDir: `${dir.path}/data`,

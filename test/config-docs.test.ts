@@ -3,15 +3,11 @@ import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
-import { brokerConfigTable } from '../src/config/broker-config-table.ts'
-import { dynamicConfigTable, dynamicTopicDefaults } from '../src/config/dynamic-config-table.ts'
-import { type GroupConfigDefinition, groupConfigTable } from '../src/config/group-config-table.ts'
+import { brokerConfigList } from '../src/config/broker-config-list.ts'
+import { dynamicConfigsByName, dynamicTopicDefaults } from '../src/config/dynamic-config-list.ts'
+import { type GroupConfigDefinition, groupConfigList } from '../src/config/group-config-list.ts'
 import { kafkaOnlyBrokerConfigs } from '../src/config/kafka-only-broker-configs.ts'
-import {
-  type ConfigDefinition,
-  type TopicConfigDefinition,
-  topicConfigTable,
-} from '../src/config/topic-config-table.ts'
+import { type ConfigDefinition, type TopicConfigDefinition, topicConfigList } from '../src/config/topic-config-list.ts'
 import { root } from './support/source.ts'
 
 const { REWRITE } = process.env
@@ -29,14 +25,14 @@ Names, defaults and ranges are the same as in Kafka, except for \`tidelog.*\`, \
 - Some default sizes are lower under a [memory limit](running.md#memory).
 `
 
-const groups: readonly GroupConfigDefinition[] = groupConfigTable
+const groups: readonly GroupConfigDefinition[] = groupConfigList
 
 function page(): string {
-  const topics: readonly TopicConfigDefinition[] = topicConfigTable
+  const topics: readonly TopicConfigDefinition[] = topicConfigList
   const ofGroups = new Set<string | undefined>(
     groups.flatMap(row => [row.synonym, row.lowerBound?.name, row.upperBound?.name]),
   )
-  const allBrokers: readonly ConfigDefinition[] = brokerConfigTable
+  const allBrokers: readonly ConfigDefinition[] = brokerConfigList
   const brokers = allBrokers.filter(({ name }) => !ofGroups.has(name))
   return [
     intro,
@@ -89,9 +85,9 @@ function groupSection(): string[] {
 
 /** A config that the tables above describe is only named here, with what differs when it is dynamic. */
 function dynamicSection(): string[] {
-  const rows = [...dynamicConfigTable.values()]
+  const rows = [...dynamicConfigsByName.values()]
   const ofTopics = new Set(dynamicTopicDefaults.values())
-  const atStartup = new Map<string, ConfigDefinition>(brokerConfigTable.map(row => [row.name, row]))
+  const atStartup = new Map<string, ConfigDefinition>(brokerConfigList.map(row => [row.name, row]))
   const named = (row: (typeof rows)[number]) => {
     if (row.onlyFor !== undefined) return `${code(row.name)} (only for the ${row.onlyFor})`
     const usual = valuesOf(atStartup.get(row.name) ?? row)

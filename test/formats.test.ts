@@ -10,7 +10,7 @@ import { describe, it } from 'node:test'
 import { crc32c } from '../src/base/crc32c.ts'
 import { ropeOf } from '../src/base/rope.ts'
 import { metadataFile, metadataState } from '../src/cluster/snapshot.ts'
-import { commandTables } from '../src/cluster/state/command-tables.ts'
+import { commandSchemas } from '../src/cluster/state/command-schemas.ts'
 import {
   groupMetadataKey,
   groupMetadataValue,
@@ -131,7 +131,9 @@ describe('docs/formats/journal.md', () => {
 
   it('describes the group header as the code writes it', () => {
     const bytes = Buffer.alloc(groupHeaderBytes, 0xff)
-    const [fileSeq, groupSeq, durableThrough] = [marker(1), marker(2), marker(3)]
+    const fileSeq = marker(1)
+    const groupSeq = marker(2)
+    const durableThrough = marker(3)
     const small = { position: 0x2122_2324, bytes: 0x3132_3334, entries: 0x4142_4344, entriesChecksum: 0x5152_5354 }
     encodeGroupHeader(bytes, 0, { fileSeq, groupSeq, durableThrough, ...small }, salt)
     assertLayout('journal#Group header', bytes, {
@@ -151,7 +153,10 @@ describe('docs/formats/journal.md', () => {
     it(`describes the entry header as the code writes it, for kind ${kind}`, () => {
       const body = Buffer.alloc(300, 0xb0)
       const bytes = Buffer.alloc(entryHeaderBytes, 0xff)
-      const [segmentId, base, end, sequence] = [marker(1), marker(2), marker(3), marker(4)]
+      const segmentId = marker(1)
+      const base = marker(2)
+      const end = marker(3)
+      const sequence = marker(4)
       encodeEntryHeader(bytes, 0, { kind, segmentId, base, end, sequence, length: body.length }, ropeOf(body))
       const covered = kind === entryKinds.batch ? body.subarray(0, batchUnsummedBytes) : body
       const start = crc32c(bytes.subarray(0, 4))
@@ -176,8 +181,8 @@ describe('docs/formats/journal.md', () => {
 
 describe('docs/formats/whole-file.md', () => {
   it('describes the envelope as the code writes it', () => {
-    const table = message({ name: 'Something', versions: [0, 0x1122], ...onDisk, body: { field: int32 } })
-    const [header, body] = encodeWhole(table, { field: 1 }) as [Buffer, Buffer]
+    const schema = message({ name: 'Something', versions: [0, 0x1122], ...onDisk, body: { field: int32 } })
+    const [header, body] = encodeWhole(schema, { field: 1 }) as [Buffer, Buffer]
     assertLayout('whole-file', header, {
       magic: Buffer.from('TIDEFILE'),
       kind: Buffer.from('Somethin'),
@@ -211,8 +216,8 @@ describe('the field tables in docs/formats', () => {
         fields: [...(fields ?? '').matchAll(/`(\w+)`/g)].map(m => m[1]),
       }
     })
-    const expected = Object.entries(commandTables).map(([name, { type, table }]) => {
-      return { type, name, version: table.versions[1], fields: table.body.fields.map(field => field.name) }
+    const expected = Object.entries(commandSchemas).map(([name, { type, schema }]) => {
+      return { type, name, version: schema.versions[1], fields: schema.body.fields.map(field => field.name) }
     })
     expected.sort((a, b) => a.type - b.type)
     assert.deepEqual(rows, expected)

@@ -36,7 +36,10 @@ async function scene(kind: IdleKind) {
   /** With this bound, no idle group stays unpacked. */
   const start = (bytesMax = 40_000) => {
     const broker = assembleBroker({
-      ...{ storage, clock, random: new Prng(1), compute: noCompute },
+      storage,
+      clock,
+      random: new Prng(1),
+      compute: noCompute,
       configs: brokerConfigs({ ...usual, [config]: String(bytesMax) }),
       onEvent: event => event.event === 'note' && logged.push(event.message),
       onFatal: assert.ifError,
@@ -138,7 +141,9 @@ for (const [kind, config, stateTopic, nameOf] of [
     })
     const use = async (id: number, n: number) => kafkaErrorName((await idleEntries[kind](at(id), n)).errorCode)
     const inPartition = (index: number) => [...Array(many).keys()].filter(n => partitionFor(nameOf(n), 2) === index)
-    const [own, taken, fresh] = [inPartition(0)[0]!, inPartition(1)[0]!, inPartition(1)[1]!]
+    const own = inPartition(0)[0]!
+    const taken = inPartition(1)[0]!
+    const fresh = inPartition(1)[1]!
     await at(1).call(apis.findCoordinator, 4, { keyType: kind === 'id' ? 1 : 0, coordinatorKeys: [nameOf(own)] })
     for (const index of [0, 1]) all.cluster.lead(stateTopic, index, index + 1)
     assert.deepEqual([await use(1, own), await use(2, taken)], ['NONE', 'NONE'])

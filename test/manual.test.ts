@@ -11,14 +11,14 @@ import { parse } from 'yaml'
 import { newestFeatureLevel } from '../src/base/feature-levels.ts'
 import { takeClientConfig } from '../src/cli/client/client-config.ts'
 import { verbs } from '../src/cli/verbs.ts'
-import { brokerConfigNames, topicDefinition } from '../src/config/configs.ts'
+import { brokerConfigNames, topicDefinition } from '../src/config/config-definitions.ts'
 import { groupDefinition } from '../src/config/group-configs.ts'
 import { exporterMetrics } from '../src/server/http/exporter-metrics.ts'
 import { nodeMetrics } from '../src/server/http/node-metrics.ts'
 import { readEnvironment } from '../src/server/settings/environment.ts'
 import { isOfListener } from '../src/server/settings/listener-settings.ts'
 import { withinMemory } from '../src/server/settings/memory-limit.ts'
-import { optionTable, readSettings } from '../src/server/settings/settings.ts'
+import { optionList, readSettings } from '../src/server/settings/settings.ts'
 import { blocksOf } from './operations/page.ts'
 import { filesIn, root } from './support/source.ts'
 
@@ -95,7 +95,7 @@ describe('the manual', () => {
       ...command.commands.flatMap(flagsOf),
     ]
     // A secret option can be set in the environment or a file, but is no flag.
-    const ofStart = optionTable.filter(option => !('isSecret' in option)).map(({ name }) => `--${name}`)
+    const ofStart = optionList.filter(option => !('isSecret' in option)).map(({ name }) => `--${name}`)
     const ours = new Set([...flagsOf(program), ...ofStart, '--help', '--version'])
     const ofOtherPrograms = new Set([
       '--additional',
@@ -198,7 +198,7 @@ describe('the manual', () => {
   })
 
   it('names only environment variables that exist', () => {
-    const settings = [...optionTable.map(({ name }) => name), ...brokerConfigNames()]
+    const settings = [...optionList.map(({ name }) => name), ...brokerConfigNames()]
     /** docs/running.md gives these as examples of variables that are no settings. */
     const counterexamples = ['TIDELOG_DATADIR', 'TIDELOG_VERSION']
     const exists = (variable: string) => {

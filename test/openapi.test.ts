@@ -9,7 +9,7 @@ import { describe, it } from 'node:test'
 import { Validator } from '@seriousme/openapi-schema-validator'
 import { problemStatus } from '../src/server/http/problem.ts'
 import { loadRoutes, openApi } from '../src/server/http/routes/all.ts'
-import { RouteTable } from '../src/server/http/routes/table.ts'
+import { RouteFinder } from '../src/server/http/routes/finder.ts'
 import { healthPaths } from '../src/server/http/server.ts'
 import { describedOperations } from './support/openapi.ts'
 import { root } from './support/source.ts'
@@ -24,7 +24,7 @@ describe('the OpenAPI file', () => {
   })
 
   it('lists exactly the HTTP routes that the broker has', async () => {
-    const router = await new RouteTable(true).load()
+    const router = await new RouteFinder(true).load()
     const routes = Object.keys(await loadRoutes(true)).filter(key => {
       const [method = '', path = ''] = key.split(' ')
       if (method !== 'GET') return router.writesAt(path).get(method)?.key === key

@@ -86,7 +86,8 @@ describe('a file that a virus scanner has locked', { skip }, () => {
 
   /** Refuses every other attempt of these calls on a file below `folder`. Returns the calls that it has refused. */
   function scan(folder: string, code: string, syscalls: readonly string[]): Set<string> {
-    const [held, refused] = [new Set<string>(), new Set<string>()]
+    const held = new Set<string>()
+    const refused = new Set<string>()
     for (const syscall of syscalls) {
       const refuse = (owner: object, name: string, fail: (error: Error, last: unknown) => unknown) => {
         const real = (owner as Calls)[name]!

@@ -8,7 +8,7 @@ import type { Broker } from '../src/broker/broker.ts'
 import { machineClock, startNode } from '../src/broker/testing/engine-broker.ts'
 import { EngineCluster } from '../src/broker/testing/engine-cluster.ts'
 import type { ProduceError } from '../src/chain/events.ts'
-import type { PartitionStore } from '../src/engine/api/storage.ts'
+import type { PartitionApi } from '../src/engine/api/storage.ts'
 import type { Engine } from '../src/engine/engine.ts'
 import { MemoryDisk } from '../src/io/testing/disk.ts'
 import { kafkaService } from '../src/server/kafka/dispatch.ts'
@@ -31,12 +31,22 @@ async function serve(node: { engine: Engine; broker: Broker }, configs: Record<s
   const nodes = engine.nodes().map(({ nodeId }) => nodeId as NodeId)
   const spec = { name: 't', partitions: 2, replicationFactor: nodes.length, assignments: [nodes, nodes] }
   await engine.createTopic({ ...spec, configs: new Map(Object.entries(configs)) })
-  const partition = engine.topicByName('t')?.partitions[0] as PartitionStore
+  const partition = engine.topicByName('t')?.partitions[0] as PartitionApi
   const listener = await Listener.open({
-    ...{ name: 'kafka', host: '127.0.0.1', port: 0, portOption: 'port', advertise: null },
-    ...{ service: kafkaService(() => broker), framing: kafkaFraming, limits: defaultLimits },
-    ...{ requestBudgetBytesMax: 128 * mib, connectionsMax: 10, connectionsPerAddressMax: 10 },
-    ...{ clock: machineClock, log: pino({ enabled: false }), onFault: assert.ifError },
+    name: 'kafka',
+    host: '127.0.0.1',
+    port: 0,
+    portOption: 'port',
+    advertise: null,
+    service: kafkaService(() => broker),
+    framing: kafkaFraming,
+    limits: defaultLimits,
+    requestBudgetBytesMax: 128 * mib,
+    connectionsMax: 10,
+    connectionsPerAddressMax: 10,
+    clock: machineClock,
+    log: pino({ enabled: false }),
+    onFault: assert.ifError,
   })
   const client = await KafkaClient.connect(listener.port)
   const until = (isSo: () => boolean) =>
@@ -46,7 +56,9 @@ async function serve(node: { engine: Engine; broker: Broker }, configs: Record<s
     })
   await until(() => partition.isReady)
   return {
-    ...{ client, partition, until },
+    client,
+    partition,
+    until,
     sealed: () => partition.segments().filter(({ end }) => end !== null),
     send: (bytes: Buffer, index = 0) => client.produce('t', index, bytes, { timeoutMs: 60_000 }),
     /** The core refuses the next batch, and takes those behind it. */

@@ -35,7 +35,8 @@ async function logIn(t: TestContext, onTunnel: OnTunnel, environment: Record<str
   const known = getCACertificates('default')
   if (isTrusted) setDefaultCACertificates([authority.certificate])
   t.after(() => setDefaultCACertificates(known))
-  const [clock, signer] = [new ManualClock(), new TokenIssuer('key')]
+  const clock = new ManualClock()
+  const signer = new TokenIssuer('key')
   const tokenOf = (claims: object) =>
     signer.token({ iss: issuer, aud: 'console', sub: 'ada', iat: Math.floor(Date.now() / 1000), exp: 9e9, ...claims })
   const requests: string[] = []

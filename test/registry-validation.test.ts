@@ -33,7 +33,8 @@ const isTaken = (topic: string, record: ProducerRecord) =>
 describe('a topic that validates schema ids', () => {
   it('accepts the ids and GUIDs of its subject, also of soft-deleted versions, and null values', async () => {
     await broker.createTopic('orders', { configs: values })
-    const [id, ofOther] = [await r.add('orders-value', avroOf('a')), await r.add('other-value', avroOf('b'))]
+    const id = await r.add('orders-value', avroOf('a'))
+    const ofOther = await r.add('other-value', avroOf('b'))
     const ofKeys = await r.add('orders-key', avroOf('c'))
     const inHeader = (name: Buffer) => ({ value: 'data', headers: { __value_schema_id: name } })
     const byGuid = async (id: number) =>
@@ -56,7 +57,8 @@ describe('a topic that validates schema ids', () => {
 
   it('validates keys if confluent.key.schema.validation is set', async () => {
     await broker.createTopic('keyed', { configs: { 'confluent.key.schema.validation': true } })
-    const [ofKeys, ofValues] = [await r.add('keyed-key', avroOf('k')), await r.add('keyed-value', avroOf('v'))]
+    const ofKeys = await r.add('keyed-key', avroOf('k'))
+    const ofValues = await r.add('keyed-value', avroOf('v'))
     const keys = [framed(ofKeys, '02'), null, framed(ofValues, '02'), 'text']
     assert.deepEqual(await Promise.all(keys.map(key => isTaken('keyed', { key, value: 'any' }))), [
       true,
@@ -73,7 +75,8 @@ describe('a topic that validates schema ids', () => {
     ['PROTOBUF', 'shop.Outer.Inner', nested],
   ] as const) {
     it(`accepts only the subject that a record name strategy derives from a ${schemaType} schema`, async () => {
-      const [byName, byBoth] = [`name-${schemaType}`, `both-${schemaType}`]
+      const byName = `name-${schemaType}`
+      const byBoth = `both-${schemaType}`
       const by = (name: string) => ({ ...values, 'confluent.value.subject.name.strategy': strategyPackage + name })
       await broker.createTopic(byName, { configs: by('RecordNameStrategy') })
       await broker.createTopic(byBoth, { configs: by('TopicRecordNameStrategy') })

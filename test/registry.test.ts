@@ -252,7 +252,9 @@ describe('the schema registry', () => {
     await using r = await started({ users: { admin: 'secret', ada: 'secret' } })
     await addTenant(r.broker, 'acme')
     await r.broker.addRule({ user: 'ada', operations: 'write', topic: 'orders' })
-    const [admin, ada, acme] = [r.as('admin'), r.as('ada'), r.as('acme/admin')]
+    const admin = r.as('admin')
+    const ada = r.as('ada')
+    const acme = r.as('acme/admin')
     await r.refuses(401, 'GET /subjects')
     const hidden = await admin.add('wages-value', avroOf('wage'))
     for (const [user, subject] of [
@@ -357,7 +359,8 @@ describe('the schema registry', () => {
 
   it('issues no schema id twice, even after the data directory is replaced by an older copy', async () => {
     await using folder = await tempDir()
-    const [dir, copy] = [join(folder.path, 'data'), join(folder.path, 'copy')]
+    const dir = join(folder.path, 'data')
+    const copy = join(folder.path, 'copy')
     await (await startBroker({ storage: { dir } })).close()
     await cp(dir, copy, { recursive: true })
     const ids = []

@@ -36,7 +36,10 @@ for (const release of releasesWith('backup')) {
       const onDisks = ({ topics, committed, groups: { readers }, users, acls, quotas }: ClusterContents) => ({
         topics: { ...topics, diskless: null },
         committed: { ...committed, diskless: null },
-        ...{ readers, users, acls, quotas },
+        readers,
+        users,
+        acls,
+        quotas,
       })
       await assertHolds(cluster, now => assert.deepEqual(onDisks(now), onDisks(contents)))
     })

@@ -56,7 +56,8 @@ it('every repeated command-line option keeps both values, or keeps the last and 
     for (const option of command.options.filter(one => one.required || one.optional)) {
       const [first, last] = samplesOf(option).map(text => `${option.long}=${text}`)
       if (first === undefined || last === undefined) continue
-      const [once, twice] = [await parse(words, [last]), await parse(words, [first, last])]
+      const once = await parse(words, [last])
+      const twice = await parse(words, [first, last])
       const isDropped = isDeepStrictEqual(once.values, twice.values)
       if (once.warnings.length > 0 || twice.warnings.length !== Number(isDropped))
         wrong.push(`${words.join(' ')} ${option.long}`)

@@ -7,7 +7,7 @@ import { securityIn } from '../src/cli/client/client-config.ts'
 import { readPassword } from '../src/cli/terminal/password.ts'
 import { checkOptions } from '../src/embed/options.ts'
 import { openStore } from '../src/platform/store/open.ts'
-import { optionTable, readSettings } from '../src/server/settings/settings.ts'
+import { optionList, readSettings } from '../src/server/settings/settings.ts'
 import { Cli } from './support/cli.ts'
 
 const secret = /hunt|er2/i
@@ -46,7 +46,7 @@ test('an error about a URL never shows the password in it, whichever setting has
   const configs = ['sasl.oauthbearer.jwks.endpoint.url', 'tidelog.sso.issuer', 'listeners', 'advertised.listeners']
   for (const url of urls) {
     const messages = [
-      ...optionTable.map(({ name }) => said({ [name]: url })),
+      ...optionList.map(({ name }) => said({ [name]: url })),
       ...configs.map(name => said({ set: `${name}=${url}` })),
       thrownBy(() => parseBrokers(url)),
       thrownBy(() => checkOptions({ storage: url as never })),

@@ -41,8 +41,10 @@ it('npm test covers every folder of src/ that has tests, and uses a real client'
 })
 
 it("the test runner selects the suite's files in a given folder, and runs a named file of any suite", () => {
-  const [folder, slow] = [normalize('sim/single'), normalize('sim/single/determinism.test.ts')]
-  const [quick, simulated] = [select('test', [folder]), select('simulated', [folder])]
+  const folder = normalize('sim/single')
+  const slow = normalize('sim/single/determinism.test.ts')
+  const quick = select('test', [folder])
+  const simulated = select('simulated', [folder])
   assert.deepEqual([...quick, ...simulated].sort(), filesAt(folder).sort())
   assert.ok(simulated.includes(slow))
   assert.deepEqual(select('test', [slow, slow]), [slow])

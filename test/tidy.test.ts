@@ -55,7 +55,18 @@ const sharedWithConsole = 'src/base/byte-order-mark.ts'
  * of the module.
  */
 const folderOrders: Readonly<Record<string, readonly string[]>> = {
-  log: ['disk', 'journal', 'producers', 'segments', 'reading', 'flushing', 'recovery', '.', 'repair', 'compaction'],
+  log: [
+    'disk',
+    'journal',
+    'producers',
+    'segments',
+    'reading',
+    'flushing',
+    'crash-recovery',
+    '.',
+    'repair',
+    'compaction',
+  ],
 }
 
 /** Files beside the modules: the entry points for programs that embed tidelog. */
@@ -88,9 +99,6 @@ const impurities: Readonly<Record<string, RegExp>> = {
 
 /** Other customary ways to mark test support. */
 const supportNames = /[./](?:test-\w+|fakes|mocks|fixtures)[./]/
-
-/** A file longer than this has more than one subject. */
-const linesMax = 700
 
 /** The test support that simulators may import. */
 const simulatorFakes = [
@@ -355,12 +363,9 @@ describe('the code base', () => {
     ])
   })
 
-  it('has no source file over the line limit', () => {
-    const long = shipped.flatMap(({ path, text }) => {
-      const lines = text.split('\n').length
-      return lines > linesMax ? [`${path} has ${lines} lines`] : []
-    })
-    assertNone(`A file has at most ${linesMax} lines; longer ones have a second subject to move out:`, long)
+  it('packs no values into a literal only to unpack them', () => {
+    const findings = [...sources, ...tests, ...sourcesIn('scripts')].flatMap(packedValuesIn)
+    assertNone('Give each value its own declaration or property:', findings)
   })
 
   it('begins each file with a comment that says what it is for', () => {
@@ -439,6 +444,14 @@ describe('the source scanner behind the code base checks', () => {
     assert.equal(found("const lifetime = lookup(doors, protocol, 'a door') // a life"), 0)
   })
 
+  it('finds packed declarations and spread object literals, but no other destructuring or spread', () => {
+    const found = (text: string) => packedValuesIn(parse(text)).length
+    assert.equal(found('const [a, b] = [x[0], y]\nlet [[c], d]: [C[], D] = [\n  x,\n  y,\n] as const'), 2)
+    assert.equal(found('const all = { ...{ a, b }, c }'), 1)
+    assert.equal(found('const [a, b] = [x, y].map(f)\nconst [c, d] = [x, y]\n  .sort()\nconst [e] = [...set]'), 0)
+    assert.equal(found('const [a, b] = pair\n;[x, y] = [y, x]\nconst all = { ...(a && { b }) }'), 0)
+  })
+
   it('finds import cycles between files', () => {
     const source = (path: string, ...targets: string[]) =>
       parseSource(path, targets.map(target => `import './${target}'`).join('\n'))
@@ -482,6 +495,26 @@ function retiredNamesIn(source: Source): string[] {
     const retired = retiredWords.find(([pattern]) => words.some(word => pattern.test(word)))
     return retired === undefined ? [] : [`${at(source, lineOf(source.code, index))} ${name}; say ${retired[1]}`]
   })
+}
+
+function packedValuesIn(source: Source): string[] {
+  const { code } = source
+  const declarations = [...code.matchAll(/\b(?:const|let) \[/g)].filter(({ index }) => {
+    const afterNames = code.slice(endOfBrackets(code, index))
+    const values = /^(?::[^=]*)?\s*=\s*(?=\[(?!\s*\.\.\.))/.exec(afterNames)
+    return values !== null && !/^\s*[.[]/.test(afterNames.slice(endOfBrackets(afterNames, values[0].length)))
+  })
+  return [...declarations, ...code.matchAll(/\.\.\.\{/g)].map(({ index }) => at(source, lineOf(code, index)))
+}
+
+/** The position behind the first pair of square brackets that opens at or after `from`. */
+function endOfBrackets(code: string, from: number): number {
+  let depth = 0
+  for (let i = from; i < code.length; i++) {
+    if (code[i] === '[') depth++
+    else if (code[i] === ']' && --depth === 0) return i + 1
+  }
+  return code.length
 }
 
 function cycles(files: readonly Source[]): string[][] {

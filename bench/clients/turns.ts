@@ -44,7 +44,8 @@ async function produce({ topic, valueBytes, count, ms, senders, perCall }: Produ
   const sender = await client.sender(topic, senders * perCall === 1)
   // Connecting and getting a producer id are not measured.
   await sender.send([next()])
-  const [cpuUs, endMs] = [watchCpu(), performance.now() + ms]
+  const cpuUs = watchCpu()
+  const endMs = performance.now() + ms
   const loop = async () => {
     while (sent < count && performance.now() < endMs) {
       const records = [next()]

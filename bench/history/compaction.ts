@@ -23,7 +23,8 @@ export const compaction: Workload = {
     const [, sizes] = await sampled(sleep(60_000), () => brokers.storedMb())
     const written = await producer.stop()
     // The size rises and falls with each round.
-    const [halfway, end] = [Math.min(...between(sizes, 1 / 3, 2 / 3)), Math.min(...between(sizes, 2 / 3, 1))]
+    const halfway = Math.min(...between(sizes, 1 / 3, 2 / 3))
+    const end = Math.min(...between(sizes, 2 / 3, 1))
     return {
       'least MB in the last 20 s': end,
       'its ratio to the 20 s before': end / halfway,

@@ -27,7 +27,8 @@ export const container: Workload = {
     const consuming = clients.consume('t', { isNumbered: true })
     const [read, reading] = await sampled(consuming, () => brokers.anonymousMib).catch(explainKill)
     expectRecords(read.records, records)
-    const [halfway, end] = [median(between(writing, 0.4, 0.6)), median(between(writing, 0.8, 1))]
+    const halfway = median(between(writing, 0.4, 0.6))
+    const end = median(between(writing, 0.8, 1))
     return {
       'memory at the end: MiB': end,
       'its growth since halfway: MiB': end - halfway,

@@ -27,7 +27,8 @@ export const volume: Workload = {
       await brokers.evict()
       return brokers.cost(() => clients.seek('t', timeMs))
     }
-    const [toStart, toMiddle] = [await seek(1), await seek(middleMs)]
+    const toStart = await seek(1)
+    const toMiddle = await seek(middleMs)
     return {
       'writing: MB/s': (1000 * written.mb) / written.tookMs,
       'writing: MB written per MB': written.writtenMb / written.mb,

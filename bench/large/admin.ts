@@ -19,7 +19,8 @@ export const create = brokerProbe({ counts: 'topics', size: 2_500 }, async funct
 })
 
 export const topics = brokerProbe({ counts: 'topics', size: 10_000 }, async function* (broker, size) {
-  const [existing, added] = [names('topic', size), names('added', 300)]
+  const existing = names('topic', size)
+  const added = names('added', 300)
   await ensureTopics(broker.process.port, newTopics(existing))
   await broker.settled()
   const client = await broker.connect()

@@ -77,7 +77,8 @@ export class MeasuredBroker implements AsyncDisposable {
     waitMs = stepMsMax,
   ): Promise<Measurement> {
     await this.#longestStallMs()
-    const [beganMs, cpuBeforeMs] = [performance.now(), cpuMs(this.process.pid)]
+    const beganMs = performance.now()
+    const cpuBeforeMs = cpuMs(this.process.pid)
     const notes: string[] = []
     const failure = await attempt(() => within(waitMs, 'the end of the work', work(notes)))
     const tookMs = performance.now() - beganMs

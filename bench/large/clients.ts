@@ -57,7 +57,8 @@ export const reconnects = brokerProbe({ counts: 'clients', size: 10_000 }, async
 })
 
 export const commits = brokerProbe({ counts: 'groups', size: 4_000 }, async function* (broker, size) {
-  const [producer, clients] = [await broker.connect(), await broker.connectMany(committers)]
+  const producer = await broker.connect()
+  const clients = await broker.connectMany(committers)
   const partitions = range(50).map(partitionIndex => ({ partitionIndex, committedOffset: 0, committedMetadata: '' }))
   await producer.createTopic(topic, partitions.length)
   await producer.call(apis.findCoordinator, 3, { key: 'group', keyType: 0 })
@@ -69,9 +70,11 @@ export const commits = brokerProbe({ counts: 'groups', size: 4_000 }, async func
     done++
   }
   const produce = async (notes: string[]) => {
-    let [overtaking, waitedMs] = [0, 0]
+    let overtaking = 0
+    let waitedMs = 0
     for (; done < size; await sleep(20)) {
-      const [doneBefore, sentMs] = [done, performance.now()]
+      const doneBefore = done
+      const sentMs = performance.now()
       assert.equal((await producer.produce(topic, 0, batch, { timeoutMs })).error, 'NONE')
       overtaking = Math.max(overtaking, done - doneBefore)
       waitedMs = Math.max(waitedMs, performance.now() - sentMs)

@@ -74,9 +74,11 @@ async function* run(setup: Setup): AsyncIterable<Measurement> {
 
   async function step(name: string, work: () => Promise<unknown>): Promise<Measurement> {
     const leaders = new Map(partitions.map(({ name, leaderId }) => [name, leaderId]))
-    const [beganMs, cpuBeforeMs] = [performance.now(), cpuMsOfAll(nodes)]
+    const beganMs = performance.now()
+    const cpuBeforeMs = cpuMsOfAll(nodes)
     const failure = await attempt(work)
-    const [tookMs, cpuMs] = [performance.now() - beganMs, cpuMsOfAll(nodes) - cpuBeforeMs]
+    const tookMs = performance.now() - beganMs
+    const cpuMs = cpuMsOfAll(nodes) - cpuBeforeMs
     partitions = (await metadataOf(first).catch(() => null))?.partitions ?? partitions
     const moved = partitions.filter(({ name, leaderId }) => (leaders.get(name) ?? leaderId) !== leaderId).length
     await sleep(afterStepMs)

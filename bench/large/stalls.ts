@@ -9,7 +9,9 @@ import { cpuMs } from '../../test/support/cpu-time.ts'
 const everyMs = 10
 
 if (isMainThread) {
-  let [lastMs, longestMs, signals] = [cpuMs(), 0, 0]
+  let lastMs = cpuMs()
+  let longestMs = 0
+  let signals = 0
   const note = () => {
     const nowMs = cpuMs()
     longestMs = Math.max(longestMs, nowMs - lastMs)

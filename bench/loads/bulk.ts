@@ -112,7 +112,9 @@ export async function measureFresh(deployments: readonly Deployment[], bulk: Bul
     before: async ({ deployment, address }, round) => {
       await quiet.get(deployment)
       await createTopic(deployment, `fresh-${round}`, partitions)
-      const [beforeMs, mainBeforeMs, idleSince] = [usedCpuMs(deployment), eventLoopCpuMs(deployment), watchIdle()]
+      const beforeMs = usedCpuMs(deployment)
+      const mainBeforeMs = eventLoopCpuMs(deployment)
+      const idleSince = watchIdle()
       const { ms } = await clients.produce({ deployment, address }, `fresh-${round}`, records)
       const idleShare = idleSince()
       await Promise.all([sleep(settleMs), run('sync')])
@@ -237,7 +239,8 @@ export async function measureTls(checkouts: readonly Checkout[], hasKafka: boole
   await sleep(settleMs)
   // From the log cache. One pass is too short for the kernel's count of CPU time.
   const twice = async (way: Way) => {
-    const [first, second] = [await clients.consume(way, 'new', records), await clients.consume(way, 'new', records)]
+    const first = await clients.consume(way, 'new', records)
+    const second = await clients.consume(way, 'new', records)
     return { records: 2 * records, ms: first.ms + second.ms }
   }
   await inTurns(ways, bulk, 0, bulkRows.readByTls, { move: twice })
@@ -269,8 +272,11 @@ function inTurns(
     const readBytes = () => pids.reduce((sum, pid) => sum + diskReadBytes(pid), 0)
     const stopProfile = isProfiled && way === ways[0] && round === rounds ? await startProfile(pids) : null
     const stopCounts = await startCounts(deployment)
-    const [beforeMs, beforeBytes, idleSince] = [usedCpuMs(deployment), readBytes(), watchIdle()]
-    const [mainBeforeMs, clientsBeforeMs] = [eventLoopCpuMs(deployment), endedChildrenCpuMs()]
+    const beforeMs = usedCpuMs(deployment)
+    const beforeBytes = readBytes()
+    const idleSince = watchIdle()
+    const mainBeforeMs = eventLoopCpuMs(deployment)
+    const clientsBeforeMs = endedChildrenCpuMs()
     const { records, ms } = await move(way, round)
     const idleShare = idleSince()
     const cpuMs = usedCpuMs(deployment) - beforeMs
@@ -304,7 +310,8 @@ class BulkClients implements AsyncDisposable {
   }
 
   static async build(): Promise<BulkClients> {
-    const [producer, consumer] = [await buildClient('producer'), await buildClient('consumer')]
+    const producer = await buildClient('producer')
+    const consumer = await buildClient('consumer')
     if (producer === null || consumer === null) throw new Error('the librdkafka clients cannot be compiled')
     return new BulkClients(producer, consumer)
   }

@@ -24,11 +24,13 @@ export function usedCpuMs({ nodes }: Deployment): number {
 export async function lateCpuMs(deployment: Deployment, ms: number): Promise<number> {
   if (ms === 0) return 0
   const usedIn = async (waitMs: number) => {
-    const [cpu, began] = [usedCpuMs(deployment), performance.now()]
+    const cpu = usedCpuMs(deployment)
+    const began = performance.now()
     await sleep(waitMs)
     return { cpuMs: usedCpuMs(deployment) - cpu, ms: performance.now() - began }
   }
-  const [late, idle] = [await usedIn(ms), await usedIn(idleSampleMs)]
+  const late = await usedIn(ms)
+  const idle = await usedIn(idleSampleMs)
   return Math.max(late.cpuMs - (idle.cpuMs / idle.ms) * late.ms, 0)
 }
 

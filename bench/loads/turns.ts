@@ -112,13 +112,15 @@ export async function measureIdle(
   { rounds, turnMs }: { readonly rounds: number; readonly turnMs: number },
   into: Figures,
 ): Promise<void> {
-  const [settleMs, seconds] = [5000, 10]
+  const settleMs = 5000
+  const seconds = 10
   const measure = async ({ load, deployment }: Opened) => {
     const { column, nodes } = deployment
     const note = (what: string, total: number) =>
       into.note(rowOf(load, nodes.length, `idle afterwards, ${what} a second`), column, total / seconds)
     const stopEvents = await startEvents(nodes.map(({ pid }) => pid))
-    const [cpuMs, loopMs] = [usedCpuMs(deployment), eventLoopCpuMs(deployment)]
+    const cpuMs = usedCpuMs(deployment)
+    const loopMs = eventLoopCpuMs(deployment)
     await sleep(seconds * 1000)
     note('CPU ms', usedCpuMs(deployment) - cpuMs)
     note('event loop ms', eventLoopCpuMs(deployment) - loopMs)

@@ -32,7 +32,8 @@ const response = flattenRope(encodeResponse(apis.produce, 9, 0, { responses: [{ 
 /** The topic's name is followed by the number of partitions, the index and the error code. */
 const baseOffsetAt = response.indexOf(topic) + topic.length + 7
 
-let [open, spare] = [alignedMemory(groupBytesMax), alignedMemory(groupBytesMax)] as [Buffer, Buffer]
+let open = alignedMemory(groupBytesMax) as Buffer
+let spare = alignedMemory(groupBytesMax) as Buffer
 let openBytes = 0
 let replies: Reply[] = []
 let isSyncing = false
@@ -63,7 +64,8 @@ function take(socket: number, bytes: Buffer): number {
 
 function sync(): void {
   if (isSyncing || replies.length === 0) return
-  const [group, covered] = [open, replies]
+  const group = open
+  const covered = replies
   const length = Math.ceil(openBytes / sectorBytes) * sectorBytes
   open = spare
   spare = group

@@ -91,8 +91,13 @@ export async function openChurn(cluster: Machines, ca: string) {
   }
 
   const queue = await stack.use(connect(urls, { tls: { ca } })).queue<number>('jobs', {
-    ...{ attempts: 2, backoffMs: 100, deadLetters: 'dlq.jobs', partitions },
-    ...{ idWindowMs: 60_000, keepResultsMs: 60_000, keepHistory: true },
+    attempts: 2,
+    backoffMs: 100,
+    deadLetters: 'dlq.jobs',
+    partitions,
+    idWindowMs: 60_000,
+    keepResultsMs: 60_000,
+    keepHistory: true,
     onError: (error, job) => error !== onPurpose && console.error(job?.id, error),
   })
   const unfinished = new Set<string | null>()
@@ -245,7 +250,8 @@ async function connected<T extends Pick<Producer, 'connect' | 'disconnect'>>(cli
 }
 
 async function send(sender: Pick<Producer, 'send'>, topic: string, round: number, prefix = ''): Promise<Sent[]> {
-  const [partition, atMs] = [round % partitions, Date.now()]
+  const partition = round % partitions
+  const atMs = Date.now()
   const keys = Array.from({ length: 20 }, () => prefix + randomUUID())
   const [place] = await sender.send({ topic, messages: keys.map(key => ({ key, value: valueFor(key), partition })) })
   return keys.map((key, index) => ({ topic, partition, offset: Number(place?.baseOffset) + index, key, atMs }))

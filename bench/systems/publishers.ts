@@ -48,14 +48,12 @@ export async function startNats(folder: string): Promise<Publisher | null> {
   }
   await ask('CREATE', JSON.stringify({ name: stream, subjects: [stream], storage: 'file' }))
   return {
-    ...{
-      column: columns.nats,
-      port,
-      pid: child.pid as number,
-      greeting,
-      mark: '~',
-      flood: { records: 3_000, connections: 1 },
-    },
+    column: columns.nats,
+    port,
+    pid: child.pid as number,
+    greeting,
+    mark: '~',
+    flood: { records: 3_000, connections: 1 },
     record: valueBytes => `PUB ${stream} ~ ${valueBytes}\r\n${'x'.repeat(valueBytes)}\r\n`,
     empty: async () => Number(/"purged":(\d+)/.exec(await ask('PURGE', ''))?.[1]),
     [Symbol.asyncDispose]: () => end(child),
@@ -74,14 +72,12 @@ export async function startRedis(folder: string): Promise<Publisher | null> {
   const command = (...words: string[]) =>
     [`*${words.length}`, ...words.flatMap(word => [`$${word.length}`, word]), ''].join('\r\n')
   return {
-    ...{
-      column: columns.redis,
-      port,
-      pid: child.pid as number,
-      greeting: '',
-      mark: '$',
-      flood: { records: 100_000, connections: 16 },
-    },
+    column: columns.redis,
+    port,
+    pid: child.pid as number,
+    greeting: '',
+    mark: '$',
+    flood: { records: 100_000, connections: 16 },
     record: valueBytes => command('XADD', stream, '*', 'value', 'x'.repeat(valueBytes)),
     empty: async () => {
       const count = Number(await say(port, command('XLEN', stream), /^:(\d+)\r\n/))

@@ -40,7 +40,8 @@ function answers(port: number, partitions: number): [number, Rope][] {
     return { apiKey: apis[name as keyof typeof versions].key, minVersion: 0, maxVersion: version }
   })
   const topic = {
-    ...{ errorCode: 0, name: throwawayTopic },
+    errorCode: 0,
+    name: throwawayTopic,
     partitions: Array.from({ length: partitions }, (_, partitionIndex) => {
       return { errorCode: 0, partitionIndex, leaderId: nodeId, replicaNodes: [nodeId], isrNodes: [nodeId] }
     }),

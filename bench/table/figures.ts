@@ -41,7 +41,8 @@ export class Figures {
 
   /** How many times as much a cell has as another, or as the least of several: the ratio of their medians. */
   ratio(cell: Cell, ...others: readonly Cell[]): number | null {
-    const [ours, theirs] = [this.median(cell), others.map(other => this.median(other))]
+    const ours = this.median(cell)
+    const theirs = others.map(other => this.median(other))
     return ours === null || theirs.includes(null) ? null : ours / Math.min(...(theirs as number[]))
   }
 

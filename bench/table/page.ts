@@ -5,9 +5,11 @@ import { root } from '../../test/support/source.ts'
 
 export function writeBlock(name: string, text: string, path = 'docs/benchmarks.md'): void {
   const page = join(root, path)
-  const [open, close] = [`<!-- ${name} -->`, `<!-- /${name} -->`]
+  const open = `<!-- ${name} -->`
+  const close = `<!-- /${name} -->`
   const old = readFileSync(page, 'utf8')
-  const [from, to] = [old.indexOf(open), old.indexOf(close)]
+  const from = old.indexOf(open)
+  const to = old.indexOf(close)
   if (from < 0 || to < from) throw new Error(`${page} has no block ${open}`)
   writeFileSync(page, `${old.slice(0, from)}${open}\n\n${text}\n\n${old.slice(to)}`)
 }

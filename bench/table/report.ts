@@ -85,7 +85,8 @@ function allFigures(results: Results): Figures {
 }
 
 function cellsOf(figures: Figures, row: string, peer: Column): [ours: string, theirs: string, ratio: string] {
-  const [ours, theirs] = [[row, tidelog] as const, [row, peer] as const]
+  const ours = [row, tidelog] as const
+  const theirs = [row, peer] as const
   return [shown(figures.median(ours)), shown(figures.median(theirs)), figures.compared(ours, theirs)]
 }
 

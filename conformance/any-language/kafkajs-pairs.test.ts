@@ -123,7 +123,8 @@ const pairs: Pairs = {
     ['rebalance'],
     async (app, isCorrect) => {
       await app.fill()
-      const [buffer, saved] = [[] as string[], new Set<string>()]
+      const buffer = [] as string[]
+      const saved = new Set<string>()
       const handle = async (id: string, payload: EachMessagePayload, consumer: Consumer) => {
         buffer.push(id)
         if (Number(id) % 3 !== 0) return
@@ -154,7 +155,8 @@ const optionalPairs: Pairs = {
     ['backlog-rebalance'],
     async (app, isCorrect) => {
       await app.fill()
-      const [backlog, handled] = [[] as string[], [] as string[]]
+      const backlog = [] as string[]
+      const handled = [] as string[]
       const onJoin = (_: number[], consumer: Consumer) => {
         consumer.seek({ topic: 'in', partition: 0, offset: String(handled.length) })
         if (isCorrect) backlog.length = 0
@@ -170,7 +172,8 @@ const optionalPairs: Pairs = {
     ['second-member'],
     async (app, isCorrect) => {
       await app.fill()
-      let [stored, cached] = [[] as string[], [] as string[]]
+      let stored = [] as string[]
+      let cached = [] as string[]
       const onJoin = (partitions: number[]) => {
         if (partitions.length === 0) cached = []
         else if (isCorrect) cached = stored

@@ -9,7 +9,8 @@ import { steadyPort } from '../../test/support/tidelog.ts'
 export type LoginListener = Awaited<ReturnType<typeof loginListener>>
 
 /** SCRAM must escape `=` and `,`. Unicode normalization, which Kafka omits, would change the password's ligature. */
-const [user, password] = ['cn=ada,o=tide', 'Gezeiten-Flüt-ﬁ-潮-🌊']
+const user = 'cn=ada,o=tide'
+const password = 'Gezeiten-Flüt-ﬁ-潮-🌊'
 const sessionMs = 4_000
 const modules = 'org.apache.kafka.common.security'
 
@@ -35,7 +36,8 @@ export async function loginListener(dir: string) {
 export async function setScramPassword(port: number, name: string, secret: string): Promise<void> {
   await using client = await KafkaClient.connect(port)
   for (const [at, bits] of [256, 512].entries()) {
-    const [salt, iterations] = [randomBytes(16), 4096]
+    const salt = randomBytes(16)
+    const iterations = 4096
     const saltedPassword = pbkdf2Sync(secret, salt, iterations, bits / 8, `sha${bits}`)
     const upsertions = [{ name, mechanism: at + 1, iterations, salt, saltedPassword }]
     const { results } = await client.call(apis.alterUserScramCredentials, 0, { deletions: [], upsertions })

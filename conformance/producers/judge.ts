@@ -48,9 +48,12 @@ const mayBeStored = ['NONE', 'REQUEST_TIMED_OUT', 'NOT_LEADER_OR_FOLLOWER', 'NOT
 const successes = ['NONE', 'DUPLICATE_SEQUENCE_NUMBER']
 
 export function judge(history: History): Finding[] {
-  const [sent, stored, confirmed] = [byKey(history.attempts), byKey(history.log), new Set(history.confirmed)]
+  const sent = byKey(history.attempts)
+  const stored = byKey(history.log)
+  const confirmed = new Set(history.confirmed)
   return [...new Set([...confirmed, ...history.notStored, ...sent.keys()])].flatMap((key): Finding[] => {
-    const [attempts = [], copies] = [sent.get(key), stored.get(key)]
+    const attempts = sent.get(key) ?? []
+    const copies = stored.get(key)
     if (copies && history.notStored.includes(key)) return [{ cause: 'stored, but reported as not stored', key }]
     const cause = copies ? causeOfCopies(attempts, copies) : causeOfLoss(attempts, confirmed.has(key), history)
     return cause === null ? [] : [{ cause, key }]

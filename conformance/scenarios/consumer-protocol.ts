@@ -91,7 +91,8 @@ async function staticMember(stage: Stage): Promise<void> {
   const stays = await crowd.join(agent, { ...uniform, instanceId: 'stays' })
   const leaves = await crowd.join(agent, { ...uniform, instanceId: 'comes-back' })
   await consumed()
-  const [kept, had] = [await partitionsOf(stays), await partitionsOf(leaves)]
+  const kept = await partitionsOf(stays)
+  const had = await partitionsOf(leaves)
   await crowd.leave(leaves)
   await sleep(quietMs)
   same('what the other member has meanwhile', await partitionsOf(stays), kept)

@@ -43,7 +43,8 @@ function generatedPairs(): string[] {
   const pairs = new Set<string>()
   for (const [first, other] of fc.sample(fc.tuple(choices, choices), 3 * pairCount)) {
     const changed = first.map((each, n) => (other[n]! % 13 === 0 ? other[n]! / 13 : each))
-    const [reader, writer] = [schemaOf(changed), schemaOf(first)]
+    const reader = schemaOf(changed)
+    const writer = schemaOf(first)
     if (reader !== writer) pairs.add(`${reader}\t${writer}`)
   }
   return [...pairs].slice(0, pairCount)
@@ -67,7 +68,8 @@ function schemaOf(choices: readonly number[]): string {
     const pick = <T>(...options: T[]) => options[choices[at++ % choices.length]! % options.length]!
     const part = (inUnion = false) => build(++at * 17, depth + 1, inUnion)
     const named = (type: string, value: unknown, rest: () => object): Generated => {
-      const [namespace, name] = [pick('x', 'x', 'y'), pick('A', 'B', 'C', 'D')]
+      const namespace = pick('x', 'x', 'y')
+      const name = pick('A', 'B', 'C', 'D')
       const branch = `${namespace}.${name}`
       if (defined.includes(branch)) return { type: branch, branch }
       defined.push(branch)
@@ -106,7 +108,8 @@ function schemaOf(choices: readonly number[]): string {
     const union = (): Generated => {
       const branches = new Map<string, Generated>()
       for (let left = pick(0, 1, 2, 2, 3, 3); left > 0; left--) {
-        const [known, each] = [defined.length, part(true)]
+        const known = defined.length
+        const each = part(true)
         if (branches.has(each.branch)) defined.length = known
         else branches.set(each.branch, each)
       }

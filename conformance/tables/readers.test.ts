@@ -73,7 +73,8 @@ it('PyIceberg, polars, ClickHouse and Spark read the same data as a Kafka consum
   // While each version of the schemas arrives, a writer's process is killed, and then the node of another writer.
   for (const version of [0, 1, 2]) {
     const disturb = async () => {
-      const [first, second] = [topics[version * 2]!, topics[version * 2 + 1]!]
+      const first = topics[version * 2]!
+      const second = topics[version * 2 + 1]!
       const [child] = tableProcessesOf((await nextWriter(cluster, store, first)).process.pid)
       process.kill(child!, 'SIGKILL')
       const node = await nextWriter(cluster, store, second)

@@ -17,7 +17,8 @@ const settleMs = 60_000
  * while that is a member, so each library assigns partitions to the other in one of the two directions.
  */
 export async function rollingDeploy(stage: Stage, other: Client, assignor: Assignor): Promise<void> {
-  const [own, foreign] = [await stage.agent(), await stage.another(other)]
+  const own = await stage.agent()
+  const foreign = await stage.another(other)
   await underLoad(stage, unique('deploy'), async (crowd, settle) => {
     const join = (agent: Agent) => settle(crowd.join(agent, { commit: true, assignor }))
     let members = [await join(foreign), await join(foreign)]
@@ -55,7 +56,8 @@ export async function changeOfProtocol(stage: Stage, other: Client): Promise<voi
 
 /** The first member is the group's leader, whose restart takes another path through the protocol than a follower's. */
 export async function staticMembers(stage: Stage): Promise<void> {
-  const [own, foreign] = [await stage.agent(), await stage.another(java)]
+  const own = await stage.agent()
+  const foreign = await stage.another(java)
   const assignmentOf = ({ agent, name }: Member) => agent.ask('assignment', { member: name })
   await underLoad(stage, unique('deploy'), async (crowd, settle) => {
     const join = (agent: Agent, instanceId: string) =>

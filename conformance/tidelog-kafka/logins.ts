@@ -57,7 +57,8 @@ async function staysLoggedIn(listener: LoginListener, mechanism: (typeof mechani
 
   await using kafka = open(password)
   const topic = kafka.topic<number>(name)
-  const [sent, received]: [number[], (number | null)[]] = [[], []]
+  const sent: number[] = []
+  const received: (number | null)[] = []
   topic.consume(({ value }) => received.push(value), { group: unique('logins'), onAssigned: () => seen.assignments++ })
   const exchange = async () => {
     await topic.produce({ value: sent.length })

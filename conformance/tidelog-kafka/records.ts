@@ -47,7 +47,8 @@ export async function keys(stage: Stage): Promise<void> {
 /** Two transactional producers and a plain one interleave. Records that must be read have a value that begins with `+`. */
 export async function transactionalLog(stage: Stage): Promise<void> {
   const topic = await stage.topic('transactions')
-  const [a, b] = [await stage.another(java), await stage.another(java)]
+  const a = await stage.another(java)
+  const b = await stage.another(java)
   for (const agent of [a, b]) await agent.ask('initTransactions', { transactionalId: unique('interleaved') })
   await using kafka = connect(bootstrapOf(stage.broker))
   const log = kafka.topic(topic, text)

@@ -44,7 +44,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'early deletion',
     'the log starts above the offset that DeleteRecords asked for',
     story => {
-      const [a, b] = [story.batch(2), story.batch(2)]
+      const a = story.batch(2)
+      const b = story.batch(2)
       story
         .ok(a, 0)
         .ok(b, 2)
@@ -56,7 +57,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'epoch regress',
     'an older leader epoch follows a newer one in one read',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story.unknown(a, b).read(0, log(0, [a, 2], [b, 1]), 2, { epoch: 2 })
     },
   ],
@@ -64,7 +66,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'epoch regress',
     'an older leader epoch follows a newer one, across reads that go backwards',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .unknown(a, b)
         .read(1, log(1, [b, 1]), 2, { epoch: 2 })
@@ -75,7 +78,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'hole',
     'a read skips an offset',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .ok(a, 0)
         .ok(b, 1)
@@ -86,7 +90,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'hole',
     'a read begins after the requested offset',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .ok(a, 0)
         .ok(b, 1)
@@ -97,7 +102,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'hole',
     'a read skips a record that was written after a loss',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .destroyed({ to: 9, belowLeaderEpoch: 1 })
         .ok(a, 0)
@@ -110,7 +116,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'inconsistent offsets',
     'two reads return different records at one offset',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .unknown(a, b)
         .read(0, log(0, [a]))
@@ -132,7 +139,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'inconsistent offsets',
     'a record is acknowledged where another was read',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .unknown(a)
         .read(0, log(0, [a]))
@@ -143,7 +151,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'inconsistent offsets',
     'an acks=1 record is acknowledged at the offset of another record of the same epoch',
     story => {
-      const [a, b] = [story.batch(), story.batch(1, { acks: 1 })]
+      const a = story.batch()
+      const b = story.batch(1, { acks: 1 })
       story
         .unknown(a)
         .read(0, log(0, [a]))
@@ -159,7 +168,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'lost write',
     'a different record is read at an acknowledged offset',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .ok(a, 0)
         .unknown(b)
@@ -170,7 +180,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'lost write',
     'the log ends before an acknowledged record',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .ok(a, 0)
         .ok(b, 1)
@@ -181,7 +192,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'lost write',
     'the log ends before a record that was read',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .ok(a, 0)
         .unknown(b)
@@ -193,7 +205,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'lost write',
     'an acks=1 record is gone although the leader did not change',
     story => {
-      const [a, b] = [story.batch(), story.batch(1, { acks: 1 })]
+      const a = story.batch()
+      const b = story.batch(1, { acks: 1 })
       story
         .ok(a, 0)
         .ok(b, 1)
@@ -234,7 +247,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'out of order',
     'a later sequence number is stored before an earlier one',
     story => {
-      const [a, b] = [story.batch(1, by(0)), story.batch(1, by(1))]
+      const a = story.batch(1, by(0))
+      const b = story.batch(1, by(1))
       story.unknown(a, b).drained(log(0, [b], [a]))
     },
   ],
@@ -242,7 +256,9 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'out of order',
     'a sequence number is missing',
     story => {
-      const [a, b, c] = [story.batch(2, by(0)), story.batch(1, by(2)), story.batch(1, by(3))]
+      const a = story.batch(2, by(0))
+      const b = story.batch(1, by(2))
+      const c = story.batch(1, by(3))
       story.unknown(a, b, c).drained(log(0, [a], [c]))
     },
   ],
@@ -250,7 +266,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'out of order',
     'the first batch of a producer is missing',
     story => {
-      const [a, b] = [story.batch(1, by(0)), story.batch(1, by(1))]
+      const a = story.batch(1, by(0))
+      const b = story.batch(1, by(1))
       story.unknown(a, b).drained(log(0, [b]))
     },
   ],
@@ -311,7 +328,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'torn batch',
     'the first half of a batch is missing',
     story => {
-      const [a, b] = [story.batch(), story.batch(2)]
+      const a = story.batch()
+      const b = story.batch(2)
       story.unknown(a, b).read(0, [...log(0, [a]), ...log(0, [b]).slice(1)])
     },
   ],
@@ -381,7 +399,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'written in the past',
     'a batch is stored below an offset that was acknowledged before it was sent',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .ok(a, 1)
         .unknown(b)
@@ -392,7 +411,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void])
     'zombie write',
     'an older producer epoch is stored after a newer one',
     story => {
-      const [a, b] = [story.batch(1, by(0)), story.batch(1, by(0, 1))]
+      const a = story.batch(1, by(0))
+      const b = story.batch(1, by(0, 1))
       story.unknown(a, b).drained(log(0, [b], [a]))
     },
   ],

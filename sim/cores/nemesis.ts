@@ -167,7 +167,8 @@ export class Nemesis {
   }
 
   #flap(times: number): boolean {
-    const [a, b] = [this.#prng.pick(this.#cluster.hosts).nodeId, this.#prng.pick(this.#cluster.hosts).nodeId]
+    const a = this.#prng.pick(this.#cluster.hosts).nodeId
+    const b = this.#prng.pick(this.#cluster.hosts).nodeId
     if (a === b) return false
     const bothWays = this.#prng.chance(0.5)
     this.#cluster.cut([a], [b], bothWays)

@@ -1,5 +1,5 @@
 /**
- * The simulated network between nodes. It delays, drops, duplicates and reorders messages. Links can be cut in one or
+ * The simulated network between nodes. It delays, drops, duplicates and reorders messages. Paths can be cut in one or
  * both directions, temporarily or permanently. It never corrupts a message, because checksums in lower layers rule that
  * out.
  */
@@ -12,7 +12,7 @@ export interface NetworkSettings {
   readonly delayMeanMs: number
   readonly loss: number
   readonly doubling: number
-  /** The probability that a message finds its link clogged. A clog lasts at most `clogMaxMs`. */
+  /** The probability that a message finds its path clogged. A clog lasts at most `clogMaxMs`. */
   readonly clog: number
   readonly clogMaxMs: number
 }
@@ -27,7 +27,7 @@ export const calmNetwork: NetworkSettings = {
   clogMaxMs: 0,
 }
 
-interface Link {
+interface Path {
   cuts: number
   clogEndMs: number
 }
@@ -43,7 +43,7 @@ export class Network {
   readonly interceptors: Interceptor[] = []
   readonly #timeline: Timeline
   readonly #prng: Prng
-  readonly #links = new Map<number, Link>()
+  readonly #paths = new Map<number, Path>()
 
   constructor(timeline: Timeline, prng: Prng, settings: NetworkSettings) {
     this.#timeline = timeline
@@ -64,31 +64,31 @@ export class Network {
 
   /** Cuts one direction. Cuts add up: each needs its own heal. */
   cut(from: number, to: number): void {
-    this.#link(from, to).cuts += 1
+    this.#path(from, to).cuts += 1
   }
 
   heal(from: number, to: number): void {
-    const link = this.#link(from, to)
-    link.cuts = Math.max(0, link.cuts - 1)
+    const path = this.#path(from, to)
+    path.cuts = Math.max(0, path.cuts - 1)
   }
 
   /** Removes all cuts, clogs and interceptors. */
   healAll(): void {
     this.interceptors.length = 0
-    for (const link of this.#links.values()) {
-      link.cuts = 0
-      link.clogEndMs = 0
+    for (const path of this.#paths.values()) {
+      path.cuts = 0
+      path.clogEndMs = 0
     }
   }
 
   isCut(from: number, to: number): boolean {
-    return this.#link(from, to).cuts > 0
+    return this.#path(from, to).cuts > 0
   }
 
   #carry(from: number, to: number, deliver: () => void): void {
     const { delayMinMs, delayMeanMs, loss, clog, clogMaxMs } = this.settings
-    const link = this.#link(from, to)
-    if (link.cuts > 0) {
+    const path = this.#path(from, to)
+    if (path.cuts > 0) {
       this.counts.cut += 1
       return
     }
@@ -97,23 +97,23 @@ export class Network {
       return
     }
     const nowMs = this.#timeline.nowMs
-    if (clog > 0 && this.#prng.chance(clog)) link.clogEndMs = nowMs + this.#prng.float() * clogMaxMs
-    const clogged = Math.max(0, link.clogEndMs - nowMs)
+    if (clog > 0 && this.#prng.chance(clog)) path.clogEndMs = nowMs + this.#prng.float() * clogMaxMs
+    const clogged = Math.max(0, path.clogEndMs - nowMs)
     const delayMs = delayMinMs - Math.log(1 - this.#prng.float()) * delayMeanMs + clogged
-    // A message is lost if its link has been cut while it was in flight.
+    // A message is lost if its path has been cut while it was in flight.
     this.#timeline.after(delayMs, null, () => {
-      if (link.cuts > 0) this.counts.cut += 1
+      if (path.cuts > 0) this.counts.cut += 1
       else deliver()
     })
   }
 
-  #link(from: number, to: number): Link {
+  #path(from: number, to: number): Path {
     const key = from * 1024 + to
-    let link = this.#links.get(key)
-    if (link === undefined) {
-      link = { cuts: 0, clogEndMs: 0 }
-      this.#links.set(key, link)
+    let path = this.#paths.get(key)
+    if (path === undefined) {
+      path = { cuts: 0, clogEndMs: 0 }
+      this.#paths.set(key, path)
     }
-    return link
+    return path
   }
 }

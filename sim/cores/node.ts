@@ -24,7 +24,7 @@ import type { DiskRecord } from '../../src/node/testing/disk-image.ts'
 import type { Member, Membership } from '../../src/raft/membership.ts'
 import type { DiskUser } from './disk.ts'
 import type { Host } from './host.ts'
-import { SimStore } from './store.ts'
+import { SimStorage } from './storage.ts'
 import type { ClusterTuning } from './tuning.ts'
 import type { Witness } from './witness.ts'
 
@@ -64,7 +64,7 @@ export class SimNode implements DiskUser {
   readonly node: Node
   readonly #world: NodeWorld
   readonly #prng: Prng
-  readonly #store: SimStore
+  readonly #storage: SimStorage
   /** Counts the host's starts. An incarnation can repeat, after a crash before it was synced or on a new disk. */
   readonly #start: number
   /** The start of each connected peer. */
@@ -84,12 +84,12 @@ export class SimNode implements DiskUser {
     host.disk.open(this)
     const commitOf = (segment: Parameters<typeof commitAsWriter>[1]) =>
       this.chain === null ? null : commitAsWriter(this.chain, segment)
-    this.#store = new SimStore(host, this, prng.fork(), tuning.chain.bufferBytesMax / 4, commitOf)
+    this.#storage = new SimStorage(host, this, prng.fork(), tuning.chain.bufferBytesMax / 4, commitOf)
     const ports = {
       clock: this.#clock(),
       random: prng,
       network: { send: (to: NodeId, _: unknown, message: PeerMessage) => world.send(host, to, message) },
-      store: this.#store,
+      storage: this.#storage,
       trafficOf: ({ index }: PartitionId) => this.#traffic.get(index),
       hooks: {
         onRenamed: () => world.connect(this),
@@ -112,7 +112,7 @@ export class SimNode implements DiskUser {
       role: tuning.roles?.[host.nodeId - 1],
       wasClean: false,
     })
-    this.#store.onLoaded = segment => this.node.loaded(segment)
+    this.#storage.onLoaded = segment => this.node.loaded(segment)
   }
 
   start(): void {
@@ -228,7 +228,7 @@ export class SimNode implements DiskUser {
 
   onSynced(records: readonly DiskRecord[]): void {
     this.#world.witness.onDurable(this, records)
-    this.#store.onSynced(this.node, records)
+    this.#storage.onSynced(this.node, records)
   }
 
   onSyncFailed(): void {

@@ -11,13 +11,11 @@ import { by, kinds, log, Story } from './testing/story.ts'
 
 test('the history checker accepts a valid history with retries, a failover, a zombie leader and a restart', () => {
   const story = new Story()
-  const [a, b, c, d, e] = [
-    story.batch(2),
-    story.batch(2, by(0)),
-    story.batch(1, by(2)),
-    story.batch(1),
-    story.batch(1, by(0, 1)),
-  ]
+  const a = story.batch(2)
+  const b = story.batch(2, by(0))
+  const c = story.batch(1, by(2))
+  const d = story.batch(1)
+  const e = story.batch(1, by(0, 1))
   story.refused(a, 'NOT_ENOUGH_REPLICAS').ok(a, 0).unknown(b)
   story.read(0, log(0, [a]), 2).read(1, log(0, [a]).slice(1), 2, { node: 2 })
   // Node 2 takes over and keeps b; the one that wrote before goes on saying what it knew.
@@ -35,7 +33,8 @@ test('the history checker accepts a valid history with retries, a failover, a zo
 
 test('the history checker accepts a delayed read response that is older than responses that overtook it', () => {
   const story = new Story()
-  const [a, b] = [story.batch(), story.batch()]
+  const a = story.batch()
+  const b = story.batch()
   const early = story.ask(0)
   story
     .ok(a, 0)
@@ -49,7 +48,9 @@ test('the history checker accepts a delayed read response that is older than res
 test('the history checker lets a leader change lose acks=1 records, in strict mode only if the loss is declared', () => {
   const lose = (tellsWriterLosses: boolean, isTold: boolean) => {
     const story = new Story()
-    const [a, b, c] = [story.batch(), story.batch(2, { acks: 1 }), story.batch()]
+    const a = story.batch()
+    const b = story.batch(2, { acks: 1 })
+    const c = story.batch()
     story.ok(a, 0).ok(b, 1)
     if (isTold) story.destroyed({ from: 1, to: 3, what: 'writer only' })
     story.ok(c, 1, 2, 2).drained(log(0, [a], [c, 2]), { epoch: 2, isWriter: false })
@@ -62,7 +63,8 @@ test('the history checker lets a leader change lose acks=1 records, in strict mo
 
 test('the history checker refuses that loss if acks=1 promises as much as acks=all', () => {
   const story = new Story()
-  const [a, b] = [story.batch(1, { acks: 1 }), story.batch()]
+  const a = story.batch(1, { acks: 1 })
+  const b = story.batch()
   story.ok(a, 0).ok(b, 0, 2, 2)
   story.drained(log(0, [b, 2]), { epoch: 2, isWriter: false })
   assert.deepEqual(judge(story.history), [])
@@ -71,7 +73,9 @@ test('the history checker refuses that loss if acks=1 promises as much as acks=a
 
 test('the history checker lets a replaced leader acknowledge acks=1 batches for a short time', () => {
   const story = new Story()
-  const [a, b, c] = [story.batch(), story.batch(1, { acks: 1 }), story.batch(1, { acks: 1 })]
+  const a = story.batch()
+  const b = story.batch(1, { acks: 1 })
+  const c = story.batch(1, { acks: 1 })
   story.ok(a, 0)
   const early = story.send(b)
   story.read(0, log(0, [a]), 1, { node: 2, epoch: 2, isWriter: true }).ok(c, 2)
@@ -93,7 +97,9 @@ test('the history checker accepts sequence errors, and epoch errors for an old p
 test('the history checker accepts missing sequence numbers only below the log start offset', () => {
   const trimmed = (sequence: number, epoch: number) => {
     const story = new Story()
-    const [a, b, c] = [story.batch(1, by(0)), story.batch(1, by(1)), story.batch(1, by(0, 1))]
+    const a = story.batch(1, by(0))
+    const b = story.batch(1, by(1))
+    const c = story.batch(1, by(0, 1))
     const d = story.batch(1, by(sequence, epoch))
     story.unknown(a, b, c, d).trim(1)
     return kinds(story.drained(log(1, [b], [d]), { logStart: 1 }))
@@ -106,7 +112,9 @@ test('the history checker accepts missing sequence numbers only below the log st
 test('the history checker accepts reused offsets only after the simulator has declared those records lost', () => {
   const lose = (loss: Partial<Destroyed> | null) => {
     const story = new Story()
-    const [a, b, c] = [story.batch(), story.batch(2, by(0)), story.batch(1, by(2))]
+    const a = story.batch()
+    const b = story.batch(2, by(0))
+    const c = story.batch(1, by(2))
     story
       .ok(a, 0)
       .ok(b, 1)
@@ -125,7 +133,8 @@ test('the history checker excuses a declared loss only in its offset range and f
   const lost = { from: 1, to: 3, belowLeaderEpoch: 2 } as const
   const after = (tell: (story: Story, a: ProduceRequest, b: ProduceRequest) => Story) => {
     const story = new Story()
-    const [a, b] = [story.batch(1), story.batch(2, by(0))]
+    const a = story.batch(1)
+    const b = story.batch(2, by(0))
     story
       .ok(a, 0)
       .ok(b, 1)
@@ -179,7 +188,8 @@ test('the history checker excuses a declared loss only in its offset range and f
 
 test('the history checker reports a lost acks=all record even if unreplicated records were declared lost', () => {
   const story = new Story()
-  const [a, b] = [story.batch(), story.batch()]
+  const a = story.batch()
+  const b = story.batch()
   story.ok(a, 0).destroyed({ from: 0, to: 1, what: 'writer only' }).unknown(b)
   story.drained(log(0, [b, 2]), { epoch: 2, isWriter: false })
   assert.deepEqual([...new Set(kinds(story))], ['lost write'])
@@ -189,7 +199,9 @@ test('the history checker reports a missing acks=1 record if no deletion or lead
   const story = (end: number) => {
     const told = new Story()
     const solo = () => told.batch(2, { acks: 1 })
-    const [a, b, c] = [solo(), solo(), solo()]
+    const a = solo()
+    const b = solo()
+    const c = solo()
     told.ok(a, 0).ok(b, 2).ok(c, 4).trim(3)
     return kinds(told.drained(log(2, [b], [c]).slice(1, end - 2), { logStart: 3 }))
   }
@@ -208,7 +220,9 @@ test('the history checker accepts a lower high watermark from a node that restar
 
 test('the history checker lets a segment without replicas be unreadable, but reports reuse of its offsets', () => {
   const tell = (story: Story, then: (story: Story, records: ReadRecord[]) => Story) => {
-    const [a, b, c] = [story.batch(), story.batch(2), story.batch()]
+    const a = story.batch()
+    const b = story.batch(2)
+    const c = story.batch()
     story.ok(a, 0).ok(b, 1).ok(c, 3)
     story.read(0, log(0, [a], [b], [c])).destroyed({ from: 1, to: 3, belowLeaderEpoch: Number.POSITIVE_INFINITY })
     for (const node of [1, 2, 3]) {

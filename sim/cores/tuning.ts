@@ -6,7 +6,7 @@ import type { SegmentLimits } from '../../src/chain/events.ts'
 import type { ChainSettings } from '../../src/chain/settings.ts'
 import type { LivenessSettings } from '../../src/cluster/control/liveness.ts'
 import type { ControllerSettings } from '../../src/cluster/control/round.ts'
-import type { NodeRole } from '../../src/cluster/state/record-tables.ts'
+import type { NodeRole } from '../../src/cluster/state/record-schemas.ts'
 import type { NodeSettings } from '../../src/node/ports.ts'
 import type { RaftSettings } from '../../src/raft/events.ts'
 

@@ -340,7 +340,8 @@ export class Witness {
    */
   #checkSurplus(key: PartitionKey, before: Segment | null, after: Segment, { config }: Partition): void {
     if (before?.id !== after.id || after.state === 'deleting') return
-    const [had, has] = [completeReplicas(before, this.reference), completeReplicas(after, this.reference)]
+    const had = completeReplicas(before, this.reference)
+    const has = completeReplicas(after, this.reference)
     if (has >= Math.min(had, config.replicas)) return
     this.report('I14 RepairSafe', `${key}: ${after.id} has ${has} complete copies left of ${config.replicas}`)
   }

@@ -11,7 +11,7 @@ import { brokerConfigs } from '../../src/config/configs.ts'
 import type { BrokerEvent } from '../../src/engine/api/events.ts'
 import type { Engine } from '../../src/engine/engine.ts'
 import { SimulatedBucket } from '../../src/io/testing/object-store.ts'
-import { InProcessLinks } from '../../src/node/links.ts'
+import { InProcessNetwork } from '../../src/node/in-process-network.ts'
 import { OffsetReuseChecker } from '../single/offset-reuse.ts'
 import { formatError } from '../single/world.ts'
 import { Scheduler } from '../testing/scheduler.ts'
@@ -45,7 +45,7 @@ export class NodesCluster {
   readonly #machines = new Map<number, Machine>()
   /** The machines that are currently in the cluster. `add` and `takeAway` change the set. */
   readonly machines: ReadonlyMap<number, Machine> = this.#machines
-  readonly links: InProcessLinks
+  readonly network: InProcessNetwork
   readonly bucket: SimulatedBucket | null
   /**
    * The pool for all frames. A buffer is overwritten as soon as it is released, which exposes any use after release.
@@ -75,7 +75,11 @@ export class NodesCluster {
     const { nodeIds, hasStore } = this.plan
     const onBroken = (kind: string, text: string) => this.broken(kind, text)
     this.clusterId = randomId(prng)
-    this.links = new InProcessLinks(nodeIds, inOrder(scheduler, prng.fork(), this.#arrivalsMs, onBroken), this.memory)
+    this.network = new InProcessNetwork(
+      nodeIds,
+      inOrder(scheduler, prng.fork(), this.#arrivalsMs, onBroken),
+      this.memory,
+    )
     this.bucket = hasStore ? this.#newBucket() : null
     for (const nodeId of nodeIds) this.#machines.set(nodeId, this.newMachine(nodeId))
     for (const [i, role] of (this.plan.roles ?? []).entries()) this.machine(i + 1).role = role
@@ -93,10 +97,14 @@ export class NodesCluster {
       ...this.plan.wishes.configs,
     })
     const machine = new Machine({
-      ...{ nodeId, slowness, tuning, scrub, settings },
+      nodeId,
+      slowness,
+      tuning,
+      scrub,
+      settings,
       scheduler: this.scheduler,
       prng: this.prng.fork(),
-      links: this.links,
+      network: this.network,
       isStateless: this.plan.wishes.isStateless === true,
       rewritesSoon: this.plan.wishes.rewritesSoon === true,
       bucket: this.bucket,
@@ -295,7 +303,7 @@ export class NodesCluster {
    * by the cluster.
    */
   addStateless(): NodeId {
-    const nodeId = (Math.max(...this.links.nodeIds) + 1) as NodeId
+    const nodeId = (Math.max(...this.network.nodeIds) + 1) as NodeId
     this.#machines.set(nodeId, this.newMachine(nodeId))
     this.start(nodeId)
     return nodeId
@@ -371,7 +379,7 @@ export class NodesCluster {
   part(...groups: number[][]): void {
     this.count('partitions')
     this.scheduler.note('parted', groups.map(group => group.join(' ')).join(' | '), 0, 0)
-    this.links.part(groups as NodeId[][])
+    this.network.part(groups as NodeId[][])
   }
 
   /** Makes the connections between the node and `others` hang for `ms`: they stay open but deliver nothing. */
@@ -385,7 +393,7 @@ export class NodesCluster {
 
   heal(): void {
     this.scheduler.note('healed', '', 0, 0)
-    this.links.part([])
+    this.network.part([])
   }
 
   /** Kills all nodes, which abandons the work that waits on their timers. */

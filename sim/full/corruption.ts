@@ -69,7 +69,8 @@ export async function corruptAllReplicas(run: NodesRun): Promise<void> {
   const first = prng.between(0, 1000)
   const harmed = prng.pick(sets).map((replica, i) => {
     const { machine, path } = replica
-    const [original, ends] = [machine.files.peek(path), endsOf(replica)]
+    const original = machine.files.peek(path)
+    const ends = endsOf(replica)
     const position = (ends[(first + i) % ends.length] as number) - 1
     note(run, replica, 'replicas corrupted together', position)
     machine.files.flip(path, position, 1)
@@ -96,7 +97,7 @@ async function awaitRepairs(run: NodesRun, replicas: readonly CorruptReplica[]):
     for (const one of replicas) {
       const isCounted = recordOf(one)?.complete?.includes(one.machine.nodeId)
       if (isCounted === false && one.segment.state === 'sealed') uncounted.add(one)
-      else if (isCounted === true && uncounted.has(one) && !one.isWhole() && !isInJournal(one))
+      else if (isCounted === true && uncounted.has(one) && !one.isWhole() && !isInDisklessJournal(one))
         run.broken('corrupt replica counts', `node ${one.machine.nodeId} has ${one.name} counted again, unrepaired`)
     }
     return replicas.every(isOver)
@@ -124,7 +125,7 @@ async function awaitRepairs(run: NodesRun, replicas: readonly CorruptReplica[]):
  * Whether the repaired data is still partly in the journal. A recopied replica is durable, and counts as complete,
  * before the flusher has written its whole file.
  */
-function isInJournal({ machine: { files }, partition, segment, path, bytes }: Replica): boolean {
+function isInDisklessJournal({ machine: { files }, partition, segment, path, bytes }: Replica): boolean {
   const isShort = !files.exists(path) || files.file(path).size < bytes
   return isShort && segment.end !== null && new DiskContents(files).has(partition, segment, segment.end)
 }
@@ -139,7 +140,9 @@ function replicaSets(run: NodesRun, state: 'open' | 'sealed'): Replica[][] {
         const partition = { topicId, index }
         const about = { partition, segment, path: pathOfSegment(partition, segment) }
         const replicas = machines.map(machine => ({
-          ...{ ...about, machine, name: `segment ${segment.id} of ${name}-${index}` },
+          ...about,
+          machine,
+          name: `segment ${segment.id} of ${name}-${index}`,
           bytes: stableBytes({ ...about, machine }),
           isAtLeader: chain.at(-1)?.writer === machine.nodeId,
         }))

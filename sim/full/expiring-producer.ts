@@ -107,7 +107,8 @@ export class ExpiringProducer {
       const response = partitionData.length === 0 ? null : await orNull(client.call(nodeId, apis.produce, 9, request))
       const outcomes = response?.responses[0]?.partitionResponses ?? []
       for (const outcome of outcomes) {
-        const [partition, batch] = [this.#partitions[outcome.index] as Sequences, heads[outcome.index] as Pending]
+        const partition = this.#partitions[outcome.index] as Sequences
+        const batch = heads[outcome.index] as Pending
         this.#cluster.count(`expiring producer: ${kafkaErrorName(outcome.errorCode)}`)
         if (partition.queue[0] === batch) partition.take(batch, outcome)
         if (batch.outOfOrder > outOfOrderMax) this.#cluster.broken('stuck behind a gap', `partition ${outcome.index}`)

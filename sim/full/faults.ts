@@ -92,7 +92,7 @@ export async function connectLate(run: NodesRun): Promise<void> {
     })
   }
   await run.stop(writer)
-  run.links.separate([writer, late])
+  run.network.separate([writer, late])
   run.start(writer)
   await run.until(() => run.machine(writer).incarnation?.isServing === true, 3000)
   assign([writer, late, third])

@@ -22,8 +22,14 @@ export class Groups implements Feature {
     this.#prng = cluster.prng.fork()
     const prng = this.#prng
     this.#workload = new GroupWorkload(this.#ground(), {
-      ...{ members: [prng.between(1, 3)], simple: 1, partitions: prng.between(1, 5), commitsMax: 1000 },
-      ...{ metadataBytesMax: 20, sessionMs: 1000, rebalanceMs: 600, pauseMs: 200 },
+      members: [prng.between(1, 3)],
+      simple: 1,
+      partitions: prng.between(1, 5),
+      commitsMax: 1000,
+      metadataBytesMax: 20,
+      sessionMs: 1000,
+      rebalanceMs: 600,
+      pauseMs: 200,
       isStatic: prng.chance(0.3),
       replacesTopic: false,
     })

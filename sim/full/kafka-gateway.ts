@@ -9,8 +9,8 @@ import type { Prng } from '../../src/base/prng.ts'
 import { flattenRope, ropeOf, sliceRope } from '../../src/base/rope.ts'
 import { connectionFor } from '../../src/broker/testing/shared-connection.ts'
 import { sharedBrokerId } from '../../src/cluster/shared-address.ts'
-import type { PartitionStore } from '../../src/engine/api/storage.ts'
-import { copyIn } from '../../src/node/links.ts'
+import type { PartitionApi } from '../../src/engine/api/storage.ts'
+import { copyIn } from '../../src/node/in-process-network.ts'
 import { type Api, apis } from '../../src/wire/api-keys.ts'
 import { decodeResponse, encodeRequest } from '../../src/wire/exchange.ts'
 import { frameLengthBytes } from '../../src/wire/frame.ts'
@@ -135,10 +135,10 @@ export class KafkaGateway implements ClientGateway {
     onAnswer: (answer: SimReadResponse) => void,
   ): void {
     this.#visit<SimReadResponse>(node, onAnswer, async incarnation => {
-      const store = incarnation.engine?.topicByName(this.#topic)?.partitions[partition]
-      const leader = store?.leader ?? (-1 as NodeId)
+      const log = incarnation.engine?.topicByName(this.#topic)?.partitions[partition]
+      const leader = log?.leader ?? (-1 as NodeId)
       const asked = leader === node ? incarnation : (this.#cluster.machines.get(leader)?.incarnation ?? null)
-      if (store === undefined || asked === null || !asked.isServing) return { ok: false, error: 'LEADER_NOT_AVAILABLE' }
+      if (log === undefined || asked === null || !asked.isServing) return { ok: false, error: 'LEADER_NOT_AVAILABLE' }
       const answer = await this.#fetch(asked, partition, from, recordsMax)
       if (!answer.ok) return answer
       const shown = this.#show(incarnation, partition, answer)
@@ -169,10 +169,10 @@ export class KafkaGateway implements ClientGateway {
     from: number,
     recordsMax: number,
   ): Promise<SimReadResponse> {
-    const store = incarnation.engine?.topicByName(this.#topic)?.partitions[partition]
-    if (store === undefined) return { ok: false, error: 'UNKNOWN_TOPIC_OR_PARTITION' }
-    const { topicId, leaderEpoch } = store
-    const wasWriter = store.isReady
+    const log = incarnation.engine?.topicByName(this.#topic)?.partitions[partition]
+    if (log === undefined) return { ok: false, error: 'UNKNOWN_TOPIC_OR_PARTITION' }
+    const { topicId, leaderEpoch } = log
+    const wasWriter = log.isReady
     const answer = await this.#ask(incarnation, apis.fetch, 15, {
       maxWaitMs: 0,
       minBytes: 0,
@@ -186,7 +186,7 @@ export class KafkaGateway implements ClientGateway {
     const records = this.#recordsOf(flattenRope(found.records ?? ropeOf()), from, recordsMax, logStart)
     // The guarantees for reads at the writer do not apply to a node that became or ceased to be the writer during the
     // fetch.
-    const isWriter = wasWriter && store.isReady && store.leaderEpoch === leaderEpoch
+    const isWriter = wasWriter && log.isReady && log.leaderEpoch === leaderEpoch
     return { ok: true, records, highWatermark, logStart, leaderEpoch, isWriter }
   }
 
@@ -301,7 +301,7 @@ export class KafkaGateway implements ClientGateway {
  * The leader epoch in which the batch at `base` was written. Returns null if the node is no longer the leader in that
  * epoch.
  */
-function epochOf(store: PartitionStore | undefined, base: number): number | null {
-  if (store?.isReady !== true || store.epochOf(base as Offset) !== store.leaderEpoch) return null
-  return store.leaderEpoch
+function epochOf(log: PartitionApi | undefined, base: number): number | null {
+  if (log?.isReady !== true || log.epochOf(base as Offset) !== log.leaderEpoch) return null
+  return log.leaderEpoch
 }

@@ -111,7 +111,7 @@ async function restoreFour({ joinsBetween = false, hasSnapshots = false } = {}) 
   run.forgetMetadata()
   for (const [nodeId, files] of backups) await run.machine(nodeId).restore(files)
   // As the manual says, `--peers` now lists all restored nodes.
-  Object.assign(run.links, { founders: run.nodeIds })
+  Object.assign(run.network, { founders: run.nodeIds })
   run.machine(4).hasJoined = false
   const start = async (nodeIds: number[], gapMs = 0) => {
     const count = run.engines.length + nodeIds.length

@@ -11,7 +11,7 @@ import type { DiskId, NodeId } from '../../src/base/ids.ts'
 import type { Prng } from '../../src/base/prng.ts'
 import type { ConnectionContext } from '../../src/broker/request/context.ts'
 import { loadIdentity, type NodeIdentity, ofOlderState, saveIdentity } from '../../src/cluster/identity.ts'
-import type { NodeRole } from '../../src/cluster/state/record-tables.ts'
+import type { NodeRole } from '../../src/cluster/state/record-schemas.ts'
 import type { ScrubSettings } from '../../src/config/compaction-settings.ts'
 import type { BrokerConfigs } from '../../src/config/configs.ts'
 import type { BrokerEvent } from '../../src/engine/api/events.ts'
@@ -20,8 +20,8 @@ import { MemoryDisk, type MemoryDiskOptions } from '../../src/io/testing/disk.ts
 import { FileSystem } from '../../src/io/testing/file-system.ts'
 import type { SimulatedBucket } from '../../src/io/testing/object-store.ts'
 import { topicsFolder } from '../../src/log/disk/paths.ts'
+import type { InProcessEndpoint, InProcessNetwork } from '../../src/node/in-process-network.ts'
 import { loadPeersFile, PeerAddressTracker } from '../../src/node/joining/known-nodes.ts'
-import type { InProcessLink, InProcessLinks } from '../../src/node/links.ts'
 import type { NodeSettings } from '../../src/node/ports.ts'
 import { ownDirectory, takeOver } from '../../src/restore/from-store/restoring.ts'
 import { type Discard, type EntryDeps, enterStateless, identityOf } from '../../src/restore/stateless/entry.ts'
@@ -40,7 +40,7 @@ export interface MachineDeps {
   readonly prng: Prng
   /** The baseline factor on disk latencies. At 1, a sync takes one or two milliseconds. */
   readonly slowness: number
-  readonly links: InProcessLinks
+  readonly network: InProcessNetwork
   readonly isStateless: boolean
   readonly rewritesSoon: boolean
   readonly bucket: Pick<SimulatedBucket, 'connect'> | null
@@ -264,7 +264,7 @@ export class Machine {
   }
 
   async #open(incarnation: NodeIncarnation, discard: Discard | null): Promise<void> {
-    const { nodeId, scheduler, prng, links, bucket, tuning, scrub, settings, configs, onBroken } = this.#deps
+    const { nodeId, scheduler, prng, network, bucket, tuning, scrub, settings, configs, onBroken } = this.#deps
     const isAlive = () => !incarnation.isOver
     const clock = { ...scheduler.clock(isAlive), nowMs: () => scheduler.wallMs + this.skewMs }
     const chance = prng.fork()
@@ -326,12 +326,14 @@ export class Machine {
       incarnation.isServing = true
       return
     }
-    const link: InProcessLink = links.linkOf(nodeId, clock)
+    const endpoint: InProcessEndpoint = network.endpointOf(nodeId, clock)
     const identity =
       this.#deps.isStateless && io.store !== undefined
-        ? await this.#enter({ disk: incarnation.disk, store: io.store, clock, random, discard }, link)
+        ? await this.#enter({ disk: incarnation.disk, store: io.store, clock, random, discard }, endpoint)
         : ((await loadIdentity(incarnation.disk)) as NodeIdentity)
-    const founders = this.hasJoined ? [] : link.addresses.map(({ nodeId }) => ({ nodeId, ...firstAddressOf(nodeId) }))
+    const founders = this.hasJoined
+      ? []
+      : endpoint.addresses.map(({ nodeId }) => ({ nodeId, ...firstAddressOf(nodeId) }))
     const saved = this.#files.list('.').includes('peers') ? await loadPeersFile(incarnation.disk) : null
     const atStart = saved?.nodes ?? founders
     const self = { nodeId, ...this.address }
@@ -345,7 +347,7 @@ export class Machine {
     })
     const nodeIds = () => known.all.map(node => node.nodeId).filter(other => other !== nodeId)
     const { rack, role } = this
-    const cluster = { identity, peers: link, nodeIds, rack, role, settings, attach: () => known }
+    const cluster = { identity, peers: endpoint, nodeIds, rack, role, settings, attach: () => known }
     const options = { ...standalone, cluster }
     const engine = await openEngine(options)
     const node = assemble(engine, options)
@@ -355,7 +357,7 @@ export class Machine {
         this.#end(`starts again (${sentence})`, ended => void ended.disk.kill())
         this.start(why)
       }
-      new ObsoleteDirectoryWatch({ engine, store: io.store, neighbors: link, clock, onDiscard, fail })
+      new ObsoleteDirectoryWatch({ engine, store: io.store, neighbors: endpoint, clock, onDiscard, fail })
     }
     await node.register([{ name: 'kafka', host: this.advertisedHost ?? `node-${nodeId}`, port: 9092 }])
     incarnation.isServing = true
@@ -363,7 +365,7 @@ export class Machine {
 
   async #enter(
     io: Pick<EntryDeps, 'disk' | 'store' | 'clock' | 'random' | 'discard'>,
-    link: InProcessLink,
+    endpoint: InProcessEndpoint,
   ): Promise<NodeIdentity> {
     const { nodeId, scheduler } = this.#deps
     const note = (message: string) => scheduler.note('report', `node ${nodeId} ${message}`, 0, 0)
@@ -378,7 +380,7 @@ export class Machine {
       warn: note,
       onWait: note,
     }
-    const entry = await enterStateless({ ...deps, neighbors: this.guessesWrong ? null : link })
+    const entry = await enterStateless({ ...deps, neighbors: this.guessesWrong ? null : endpoint })
     const identity = await identityOf(entry, deps)
     this.diskId = identity.diskId
     return identity
@@ -391,7 +393,7 @@ export class Machine {
     incarnation.isServing = false
     this.#incarnation = null
     this.#node = null
-    this.#deps.links.cut(this.nodeId)
+    this.#deps.network.cut(this.nodeId)
     stop(incarnation)
     this.#deps.scheduler.note(how, `node ${this.nodeId}`, 0, 0)
     this.#deps.onEnd?.(incarnation)

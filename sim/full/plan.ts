@@ -4,7 +4,7 @@ import type { NodeId } from '../../src/base/ids.ts'
 import type { Prng } from '../../src/base/prng.ts'
 import { defaultControllerSettings } from '../../src/cluster/control/controller.ts'
 import { defaultLivenessSettings } from '../../src/cluster/control/liveness.ts'
-import type { NodeRole } from '../../src/cluster/state/record-tables.ts'
+import type { NodeRole } from '../../src/cluster/state/record-schemas.ts'
 import {
   type CompactionSettings,
   compactionSettings,
@@ -144,7 +144,11 @@ function drawUnhurriedSettings(prng: Prng): NodeSettings {
     liveness: { ...defaultLivenessSettings, sessionMs: prng.pick([600, defaultLivenessSettings.sessionMs]) },
     controller: {
       ...defaultControllerSettings,
-      ...{ repeatMs: 200, recoveryMs: 1000, growPauseMs: 300, repairMs: 2000, rotationPauseMs: 500 },
+      repeatMs: 200,
+      recoveryMs: 1000,
+      growPauseMs: 300,
+      repairMs: 2000,
+      rotationPauseMs: 500,
       absenceMs: prng.pick([2000, defaultControllerSettings.absenceMs]),
       repairsPerNodeMax: prng.pick([2, defaultControllerSettings.repairsPerNodeMax]),
     },
@@ -176,8 +180,13 @@ function drawTiering(prng: Prng): TieringSettings {
 /** Avoids the smallest files and flush sizes, because a run with all features has enough work already. */
 function fewerCalls(prng: Prng): Partial<NodeTuning> {
   return {
-    ...{ journalFileBytes: 65_536, journalFirstFileBytes: 65_536, groupBytesMax: 8 << 20, markDelayMs: 50 },
-    ...{ flushRunBytes: 4096, flushRunBytesMax: 1 << 20, openFilesMax: 1000 },
+    journalFileBytes: 65_536,
+    journalFirstFileBytes: 65_536,
+    groupBytesMax: 8 << 20,
+    markDelayMs: 50,
+    flushRunBytes: 4096,
+    flushRunBytesMax: 1 << 20,
+    openFilesMax: 1000,
     flushIdleMs: prng.pick([300, 2000]),
     retentionCheckMs: prng.pick([200, 500]),
   }
@@ -188,8 +197,11 @@ function fewerCalls(prng: Prng): Partial<NodeTuning> {
  * is.
  */
 const shortJournal = {
-  ...{ journalFileBytes: 16_384, journalFirstFileBytes: 16_384, journalBytes: 8 * 16_384 },
-  ...{ flushRunBytes: 4096, flushRunBytesMax: 1 << 20 },
+  journalFileBytes: 16_384,
+  journalFirstFileBytes: 16_384,
+  journalBytes: 8 * 16_384,
+  flushRunBytes: 4096,
+  flushRunBytesMax: 1 << 20,
 }
 
 /**

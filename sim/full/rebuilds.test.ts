@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
 import type { NodeId } from '../../src/base/ids.ts'
 import { ropeOf } from '../../src/base/rope.ts'
-import type { SegmentStore } from '../../src/chain/store.ts'
+import type { SegmentStorage } from '../../src/chain/storage.ts'
 import type { Engine } from '../../src/engine/engine.ts'
 import { nodeSettings } from '../../src/node/settings.ts'
 import { buildBatch } from '../../src/wire/build-batch.ts'
@@ -80,7 +80,7 @@ async function rebuild(count: number, bytes: number) {
   const { run, replace, engine, isRebuilt } = await withSegments(count, bytes)
   await replace()
   const beganMs = run.scheduler.nowMs
-  const hurries = mock.method(engine().node.ports.store as Required<SegmentStore>, 'hurryFlush')
+  const hurries = mock.method(engine().node.ports.storage as Required<SegmentStorage>, 'hurryFlush')
   let atOnce = 0
   const isDone = () => {
     atOnce = Math.max(atOnce, engine().node.chain?.repairs.size ?? 0)
@@ -110,7 +110,8 @@ test('copying all replicas to a slow new disk neither fills the journal nor mark
   const { run, replace, append, engine, isRebuilt } = await withSegments(6, MiB)
   run.machine(third).slowness *= 10
   await replace()
-  let [acknowledged, isOver] = [0, false]
+  let acknowledged = 0
+  let isOver = false
   run.spawn(async () => {
     for (; !isOver; await run.sleep(20)) acknowledged += +((await append('live', 0, 100)) === 'NONE')
   })

@@ -2,20 +2,20 @@
 import type { NodeId } from '../../src/base/ids.ts'
 import type { ObjectStore } from '../../src/io/object-store.ts'
 import type { SimulatedBucket } from '../../src/io/testing/object-store.ts'
-import { InProcessLinks } from '../../src/node/links.ts'
+import { InProcessNetwork } from '../../src/node/in-process-network.ts'
 import type { NodesCluster } from './cluster.ts'
 import type { Machine } from './machine.ts'
 
 export class Rival implements Disposable {
   readonly machines: readonly Machine[]
-  readonly #links: InProcessLinks
+  readonly #network: InProcessNetwork
   #frozen: PromiseWithResolvers<void> | null = null
 
   constructor(cluster: NodesCluster, nodes: number) {
     const nodeIds = Array.from({ length: nodes }, (_, i) => (i + 1) as NodeId)
-    this.#links = new InProcessLinks(nodeIds, cluster.links.carry, cluster.memory)
+    this.#network = new InProcessNetwork(nodeIds, cluster.network.carry, cluster.memory)
     const connect = (isAlive?: () => boolean) => this.#held((cluster.bucket as SimulatedBucket).connect(isAlive))
-    const own = { links: this.#links, bucket: { connect }, onEvent: () => {} }
+    const own = { network: this.#network, bucket: { connect }, onEvent: () => {} }
     this.machines = nodeIds.map(nodeId => cluster.newMachine(nodeId, own))
   }
 
@@ -33,7 +33,7 @@ export class Rival implements Disposable {
    */
   freeze(isParted: boolean): void {
     this.#frozen = Promise.withResolvers()
-    if (isParted) this.#links.part(this.machines.map(({ nodeId }) => [nodeId]))
+    if (isParted) this.#network.part(this.machines.map(({ nodeId }) => [nodeId]))
   }
 
   /** Lets the hanging requests continue. `reconnect` may be called before or after this. */
@@ -43,7 +43,7 @@ export class Rival implements Disposable {
   }
 
   reconnect(): void {
-    this.#links.part([])
+    this.#network.part([])
   }
 
   [Symbol.dispose](): void {

@@ -11,6 +11,7 @@ import { Oracle } from '../cores/oracle.ts'
 import type { RunReport } from '../single/simulation.ts'
 import { TieringOracle } from '../single/tiering-oracle.ts'
 import { type Feature, NodesCluster, startLimitMs } from './cluster.ts'
+import { CompactedTopic } from './compacted-topic.ts'
 import { LatestOffsetChecker } from './ends.ts'
 import { Groups } from './groups.ts'
 import { Health } from './health.ts'
@@ -20,7 +21,6 @@ import type { ScenarioOptions } from './plan.ts'
 import { RackReading } from './rack-reading.ts'
 import { Retention } from './retention.ts'
 import { strictTopic } from './strict-topic.ts'
-import { Table } from './table.ts'
 import { drawTopicConfigs } from './topics.ts'
 import { Transactions } from './transactions.ts'
 
@@ -66,7 +66,7 @@ export class NodesRun extends NodesCluster {
       ...(hasEverything ? [new Groups(this), new Retention(this), new LatestOffsetChecker(this, this.#gateway)] : []),
       ...(wishes.hasGroups === true ? [new Groups(this)] : []),
       ...(hasTransactions ? transactionalFeatures(this) : []),
-      ...(hasTable ? [new Table(this)] : []),
+      ...(hasTable ? [new CompactedTopic(this)] : []),
       ...(wishes.hasStrict === true ? [strictTopic(this)] : []),
     ]
     this.startListeners.push(node => this.history.note({ type: 'restarted', atMs: this.scheduler.nowMs, node }))

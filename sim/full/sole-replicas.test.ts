@@ -49,7 +49,7 @@ test('a node restarts with the same leader epoch if its metadata snapshot lists 
 
 test('a node that has lost the only replica of an open segment restarts with a new leader epoch', async t => {
   const { node, roll, snapshot, restart } = await begin()
-  t.mock.method(node.ports.store, 'write', () => {})
+  t.mock.method(node.ports.storage, 'write', () => {})
   await roll()
   await snapshot()
   assert.equal((await restart()).leaderEpoch, 1)

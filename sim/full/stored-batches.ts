@@ -32,7 +32,8 @@ interface Intact {
 const batchHeaderBytes = 61
 
 function intactPrefix(bytes: Buffer, base: number): Intact {
-  let [at, end] = [0, base]
+  let at = 0
+  let end = base
   while (at + batchHeaderBytes <= bytes.length) {
     const length = bytes.readInt32BE(at + 8) + 12
     if (length < batchHeaderBytes || at + length > bytes.length) break

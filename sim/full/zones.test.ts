@@ -65,8 +65,14 @@ describe('zone-aware brokers', () => {
     const { ground, run, writer, relay, zone, client, produce, leaderFor } = at
     const topicId = run.engines[0]!.topicByName('t')!.id
     const fetching = client.send(relay, apis.shareFetch, 2, {
-      ...{ groupId: 'g', memberId: 'm', shareSessionEpoch: 0, forgottenTopicsData: [] },
-      ...{ maxWaitMs: 0, minBytes: 1, maxRecords: 1, batchSize: 1 },
+      groupId: 'g',
+      memberId: 'm',
+      shareSessionEpoch: 0,
+      forgottenTopicsData: [],
+      maxWaitMs: 0,
+      minBytes: 1,
+      maxRecords: 1,
+      batchSize: 1,
       topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }],
     })
     const refused = (await ground.finish(fetching))?.responses[0]?.partitions[0]

@@ -89,7 +89,8 @@ describe('with thousands of partitions,', () => {
     const { referenceIndex } = cluster.witness
     cluster.startNode(cluster.victim)
     const node = cluster.host(cluster.victim).node as SimNode
-    let [applied, longestStep] = [node.appliedIndex, 0]
+    let applied = node.appliedIndex
+    let longestStep = 0
     const isCurrent = () => {
       longestStep = Math.max(longestStep, node.appliedIndex - applied)
       applied = node.appliedIndex

@@ -129,7 +129,8 @@ class LargeRun {
     const noticedMs = [`${writer}>${replica}`, `${replica}>${writer}`].map(link => givenUpMs.get(link))
     if (noticedMs.includes(undefined) || givenUpMs.size > 2) this.#fail(`given up: ${[...givenUpMs.keys()]}`)
     cluster.heal([writer], [replica])
-    const [a, b] = [cluster.host(writer).node as SimNode, cluster.host(replica).node as SimNode]
+    const a = cluster.host(writer).node as SimNode
+    const b = cluster.host(replica).node as SimNode
     a.gainPeer(b)
     b.gainPeer(a)
     this.#wait('the link is back', 1000)

@@ -8,7 +8,7 @@ import type { ChainRecord, RestoredSegment } from '../../src/chain/events.ts'
 import { producersAfter } from '../../src/chain/local-replicas.ts'
 import type { Batch } from '../../src/chain/messages.ts'
 import type { PartitionId } from '../../src/chain/segment.ts'
-import { type Later, later, type SegmentStore } from '../../src/chain/store.ts'
+import { type Later, later, type SegmentStorage } from '../../src/chain/storage.ts'
 import type { ProducerState } from '../../src/log/producers/producers.ts'
 
 export interface HeldSegment {
@@ -143,7 +143,7 @@ function changed(held: HeldSegment, record: Exclude<ChainRecord, { kind: 'open' 
   }
 }
 
-export function storeOf(segments: readonly HeldSegment[]): SegmentStore {
+export function storageOf(segments: readonly HeldSegment[]): SegmentStorage {
   return {
     read(segment, from, bytesMax) {
       const found: Batch[] = []
@@ -179,12 +179,12 @@ export function storeOf(segments: readonly HeldSegment[]): SegmentStore {
   }
 }
 
-/** Returns a store with a cold cache: for any data that is not in memory, it calls `onAsked` and returns `later`. */
+/** Returns a storage with a cold cache: for any data that is not in memory, it calls `onAsked` and returns `later`. */
 export function coldStoreOf(
-  store: SegmentStore,
+  storage: SegmentStorage,
   commitAsWriter: (segment: SegmentId) => Offset | null,
   onAsked: () => void,
-): SegmentStore {
+): SegmentStorage {
   const ask = (): Later => {
     onAsked()
     return later
@@ -192,7 +192,7 @@ export function coldStoreOf(
   return {
     read(segment, from, bytesMax) {
       const commit = commitAsWriter(segment)
-      return commit !== null && from >= commit ? store.read(segment, from, bytesMax) : ask()
+      return commit !== null && from >= commit ? storage.read(segment, from, bytesMax) : ask()
     },
     summary: ask,
     mayEnd: () => true,

@@ -70,14 +70,14 @@ export const chainMutants: readonly SearchMutant[] = [
   {
     name: 'seals without copying the tail',
     model: 'chain-zombie',
-    edits: [edit('recoverer.ts', '=> durableEnd >= end && !isUnfit)', '=> durableEnd >= 0 && !isUnfit)')],
+    edits: [edit('segment-recovery.ts', '=> durableEnd >= end && !isUnfit)', '=> durableEnd >= 0 && !isUnfit)')],
   },
   {
     name: 'a recovery ends the segment at the shortest replica that responds',
     model: 'chain-zombie',
     edits: [
       edit(
-        'recoverer.ts',
+        'segment-recovery.ts',
         'counted.reduce<number>((end, reply) => Math.max(end, reply.end), base)',
         'Math.min(...counted.map(reply => reply.end))',
       ),
@@ -86,14 +86,14 @@ export const chainMutants: readonly SearchMutant[] = [
   {
     name: 'a recovery trusts a replica that may have lost records (flush: relaxed)',
     model: 'chain-relaxed',
-    edits: [edit('recoverer.ts', 'vouches(recovery, message.standing) && recorded', 'recorded')],
+    edits: [edit('segment-recovery.ts', 'vouches(recovery, message.standing) && recorded', 'recorded')],
   },
   {
     name: 'a recovery trusts a replica whose disk was wiped',
     model: 'chain-wipe',
     edits: [
       edit(
-        'recoverer.ts',
+        'segment-recovery.ts',
         'vouches(recovery, message.standing) && recorded.diskId === from.diskId',
         'message.end >= 0',
       ),
@@ -164,7 +164,9 @@ export const chainMutants: readonly SearchMutant[] = [
   {
     name: 'hangs: a recoverer never copies the tail',
     model: 'chain-wipe',
-    edits: [edit('recoverer.ts', 'target.durableEnd < recovery.end && !target.isUnfit', 'false && !target.isUnfit')],
+    edits: [
+      edit('segment-recovery.ts', 'target.durableEnd < recovery.end && !target.isUnfit', 'false && !target.isUnfit'),
+    ],
   },
   {
     name: 'hangs: the next leader never gets the producer state',
@@ -184,7 +186,7 @@ export const chainMutants: readonly SearchMutant[] = [
     harmless: 'whatever is committed is below; the longest copy is chosen because it keeps more of what was not',
     edits: [
       edit(
-        'recoverer.ts',
+        'segment-recovery.ts',
         'counted.reduce<number>((end, reply) => Math.max(end, reply.end), base)',
         '(counted.map(reply => reply.end).sort((a, b) => b - a)[recovery.ackQuorum - (replicas.length - counted.length) - 1] ?? base)',
       ),

@@ -28,7 +28,7 @@ import {
   heldOf,
   type PendingWrite,
   restoredOf,
-  storeOf,
+  storageOf,
   synced,
   visibleOf,
   withWrite,
@@ -327,12 +327,13 @@ function stepped(context: StepContext, event: ChainEvent): NodeStep | null {
   const { chain } = node
   if (chain === null) return null
   const before = promisedBy(chain)
-  const whole = storeOf(visibleOf(node.disk))
+  const whole = storageOf(visibleOf(node.disk))
   const onAsked = () => {
     context.node = { ...context.node, memory: 'asked' }
   }
-  const store = node.memory === 'warm' ? whole : coldStoreOf(whole, segment => commitAsWriter(chain, segment), onAsked)
-  const effects = step(chain, event, store)
+  const storage =
+    node.memory === 'warm' ? whole : coldStoreOf(whole, segment => commitAsWriter(chain, segment), onAsked)
+  const effects = step(chain, event, storage)
   for (const effect of effects) perform(context, effect)
   notePromises(context, before, promisedBy(chain))
   return context

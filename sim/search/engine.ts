@@ -8,7 +8,7 @@
 import { invariant } from '../../src/base/invariant.ts'
 import { DeadEnds } from './dead-ends.ts'
 import type { Model, Progress } from './model.ts'
-import { IntList, RowTable } from './tables.ts'
+import { IntList, RowSet } from './packed-maps.ts'
 import { nothing, Transitions } from './transitions.ts'
 import { sentenceOf, type Violation } from './violation.ts'
 
@@ -90,8 +90,8 @@ class Frame {
 class Search<Node, Message, Event, Note, Env> {
   readonly #model: Model<Node, Message, Event, Note, Env>
   readonly #transitions: Transitions<Node, Message, Event, Note, Env>
-  readonly #states = new RowTable()
-  readonly #nets = new RowTable()
+  readonly #states = new RowSet()
+  readonly #nets = new RowSet()
   readonly #parents = new IntList()
   readonly #actions = new IntList()
   readonly #nodeCount: number
@@ -273,7 +273,8 @@ class Search<Node, Message, Event, Note, Env> {
   #after(state: number, frame: Frame, action: Action, at: number): number {
     if (this.#loaded !== state) this.#load(state, frame)
     this.#take(action)
-    const [id, index] = [idOf(action), indexOf(action)]
+    const id = idOf(action)
+    const index = indexOf(action)
     const node = frame.row[index]!
     const outcome = isDelivery(action) ? this.#transitions.receive(node, id) : this.#transitions.act(node, id)
     return outcome === nothing ? state : this.#follow(state, frame, index, outcome, this.#keeps ? -1 : at, 0)
@@ -411,7 +412,8 @@ class Search<Node, Message, Event, Note, Env> {
     const action = this.#actions.at(state)
     const frame = new Frame(this.#next.row.length)
     this.#load(this.#parents.at(state), frame)
-    const [id, index] = [idOf(action), indexOf(action)]
+    const id = idOf(action)
+    const index = indexOf(action)
     const node = frame.row[index]!
     const outcome = isDelivery(action) ? this.#transitions.receive(node, id) : this.#transitions.act(node, id)
     this.#compose(frame, index, outcome, isDelivery(action) && !this.#keeps ? frame.net.indexOf(id) : -1, 0)

@@ -429,7 +429,8 @@ const isEqual = (one: readonly string[], other: readonly string[]) =>
 
 /** Log matching: if two logs have the same term at an index, they are identical up to that index. */
 function checkPair(one: RaftNode, other: RaftNode): void {
-  const [a, b] = [wordsOfLog(one), wordsOfLog(other)]
+  const a = wordsOfLog(one)
+  const b = wordsOfLog(other)
   let at = Math.min(a.length, b.length) - 1
   while (at >= 0 && termOfWord(a[at]!) !== termOfWord(b[at]!)) at -= 1
   for (; at >= 0; at--) invariant(a[at] === b[at], 'logs with the same term at an index are equal up to there')

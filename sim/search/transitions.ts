@@ -4,8 +4,8 @@
  */
 import { invariant } from '../../src/base/invariant.ts'
 import type { Model, Step } from './model.ts'
+import { PairMap, RowSet } from './packed-maps.ts'
 import { copyOf, SharedValues } from './plain-data.ts'
-import { PairMap, RowTable } from './tables.ts'
 
 /** Interns values: it finds a value by its id, and an id by the value's canonical text. */
 class Interned<T> {
@@ -72,7 +72,7 @@ export class Transitions<Node, Message, Event, Note, Env> {
    * The combinations of node states and environment that were already checked. Messages are left out, because many
    * states differ only in those.
    */
-  readonly #rowsChecked = new RowTable()
+  readonly #rowsChecked = new RowSet()
   readonly #row: Int32Array
 
   constructor(model: Model<Node, Message, Event, Note, Env>) {

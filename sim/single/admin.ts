@@ -32,9 +32,9 @@ export async function administrator(workload: Workload, prng: Prng, habits: Admi
 }
 
 async function trimSome(workload: Workload, prng: Prng, process: Process, partition: Partition): Promise<void> {
-  const store = workload.store(process, partition)
-  if (store === null) return
-  const { logStartOffset, highWatermark } = store
+  const log = workload.log(process, partition)
+  if (log === null) return
+  const { logStartOffset, highWatermark } = log
   const before = prng.chance(0.1) ? highWatermark : prng.between(logStartOffset, highWatermark + 1)
   await workload.trim(process, partition, before)
 }
@@ -97,12 +97,12 @@ function timesToAsk(workload: Workload, prng: Prng): (number | null)[] {
 async function drain(workload: Workload, process: Process, partition: Partition): Promise<Marks | null> {
   const { world } = workload
   for (let attempt = 0; attempt < 20; attempt++) {
-    const store = workload.store(process, partition)
-    if (store === null || !process.alive) return null
+    const log = workload.log(process, partition)
+    if (log === null || !process.alive) return null
     workload.noteMarks(process, partition)
-    const marks = { highWatermark: store.highWatermark, logStartOffset: store.logStartOffset }
+    const marks = { highWatermark: log.highWatermark, logStartOffset: log.logStartOffset }
     const drained = await readThrough(workload, process, partition, marks.logStartOffset, marks.highWatermark)
-    if (drained === null || haveMoved(marks, store)) continue
+    if (drained === null || haveMoved(marks, log)) continue
     world.record({ type: 'drained', partition: partition.key, marks, ...drained })
     return marks
   }

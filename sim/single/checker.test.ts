@@ -117,7 +117,10 @@ const producer = (sequence: number, epoch = 0): Producer => ({ id: 9, epoch, seq
 
 test('the history checker finds no anomaly in a valid history', () => {
   const story = new Story()
-  const [a, b, c, d] = [story.batch(2), story.batch(1, producer(0)), story.batch(3, producer(1)), story.batch()]
+  const a = story.batch(2)
+  const b = story.batch(1, producer(0))
+  const c = story.batch(3, producer(1))
+  const d = story.batch()
   story.ok(a, 0).ok(b, 2).unknown(c).refused(d, 'MESSAGE_TOO_LARGE')
   story.read(1, [at(0, a), at(2, b)], upTo(3)).read(3, [], upTo(3))
   story.read(9, [], upTo(3), { error: 'OFFSET_OUT_OF_RANGE' })
@@ -142,7 +145,9 @@ test('the history checker reports a retried batch that does not get its original
 test('the history checker lets a tidelog.flush=relaxed topic lose records in a power loss, but not in a kill', () => {
   const lose = (rules: Partial<PartitionRules>, how: 'power' | 'kill') => {
     const story = new Story(rules)
-    const [a, b, c] = [story.batch(), story.batch(), story.batch()]
+    const a = story.batch()
+    const b = story.batch()
+    const c = story.batch()
     story
       .ok(a, 0)
       .ok(b, 1)
@@ -162,7 +167,8 @@ test('the history checker lets a tidelog.flush=relaxed topic lose records in a p
 
 test('the history checker does not count records as lost if their range is reported as corrupt', () => {
   const story = new Story()
-  const [a, b] = [story.batch(2), story.batch()]
+  const a = story.batch(2)
+  const b = story.batch()
   story.ok(a, 0).ok(b, 2).note({ type: 'rot' })
   story.read(0, [], upTo(3), { error: 'CORRUPT_MESSAGE' }).drained([at(2, b)], upTo(3), [[0, 2]])
   assert.deepEqual(check(story.events), [])
@@ -208,7 +214,8 @@ test('the history checker reports unreadable records outside a missing object, o
 
 test('the history checker lets the records of a missing object be unreadable', () => {
   const story = new Story()
-  const [a, b] = [story.batch(), story.batch()]
+  const a = story.batch()
+  const b = story.batch()
   story
     .ok(a, 0)
     .ok(b, 1)
@@ -260,7 +267,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
     'early deletion',
     'records within both retention limits are deleted',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story.ok(a, 0).ok(b, 1).marks(2, 1)
     },
     { retentionMs: 1000, retentionBytes: 10_000 },
@@ -269,7 +277,9 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
     'early deletion',
     'retention.bytes has counted a batch that was never stored',
     story => {
-      const [a, b, c] = [story.batch(), story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
+      const c = story.batch()
       story.ok(a, 0).ok(b, 1).send(c)
       story.drained([at(1, b)], { highWatermark: 2, logStartOffset: 1 })
     },
@@ -284,7 +294,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
     'false corruption',
     'records outside a missing object are unreadable',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .ok(a, 0)
         .ok(b, 1)
@@ -310,7 +321,9 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
     'hole',
     'a read leaves out a batch',
     story => {
-      const [a, b, c] = [story.batch(), story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
+      const c = story.batch()
       story
         .ok(a, 0)
         .unknown(b)
@@ -330,7 +343,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
     'inconsistent offsets',
     'a read at the same offset gives another batch',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .ok(a, 0)
         .unknown(b)
@@ -359,7 +373,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
     'lost write',
     'an acknowledged batch is gone after a power loss',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .ok(a, 0)
         .unknown(b)
@@ -371,7 +386,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
     'lost write',
     'an acknowledged batch is missing outside the reported corruption',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .ok(a, 0)
         .ok(b, 1)
@@ -389,7 +405,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
     'out of order',
     'a batch in the middle of a producer’s sequence is missing',
     story => {
-      const [a, b] = [story.batch(1, producer(0)), story.batch(1, producer(1))]
+      const a = story.batch(1, producer(0))
+      const b = story.batch(1, producer(1))
       const c = story.batch(1, producer(2))
       story
         .unknown(a)
@@ -436,7 +453,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
     'wrong answer by time',
     'a lookup by timestamp skips a record',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .ok(a, 0)
         .ok(b, 1)
@@ -448,7 +466,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
     'wrong answer by time',
     'a lookup of the largest timestamp returns the wrong record',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .ok(a, 0)
         .ok(b, 1)
@@ -461,7 +480,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
     'wrong range',
     'a read begins with another batch than the one asked for',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .ok(a, 0)
         .ok(b, 1)
@@ -472,7 +492,8 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
     'wrong range',
     'a read exceeds its byte limit',
     story => {
-      const [a, b] = [story.batch(), story.batch()]
+      const a = story.batch()
+      const b = story.batch()
       story
         .ok(a, 0)
         .ok(b, 1)
@@ -483,7 +504,9 @@ const planted: readonly (readonly [AnomalyKind, string, (story: Story) => void, 
     'zombie write',
     'an old producer epoch writes after a newer one',
     story => {
-      const [a, b, c] = [story.batch(1, producer(0)), story.batch(1, producer(0, 1)), story.batch(1, producer(1))]
+      const a = story.batch(1, producer(0))
+      const b = story.batch(1, producer(0, 1))
+      const c = story.batch(1, producer(1))
       story
         .ok(a, 0)
         .ok(b, 1)
@@ -512,7 +535,8 @@ test('every kind of anomaly that the history checker knows has a test case', () 
 
 test("the history checker expects batches to be recompressed with the topic's codec", () => {
   const gzipped = { id: 4, timestampsMs: [7, 9], fillBytes: 50, codec: 'gzip', producer: null } as const
-  const [sent, other] = [makeBatch(gzipped), makeBatch({ ...gzipped, id: 5 })]
+  const sent = makeBatch(gzipped)
+  const other = makeBatch({ ...gzipped, id: 5 })
   const rules = { ...strict, codec: 'zstd' } as const
   assert.match(String(readBatches(sent, rules)), /codec 1, and not zstd/)
   const stored = makeBatch({ ...gzipped, codec: 'zstd' })

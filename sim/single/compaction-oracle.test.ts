@@ -11,20 +11,21 @@ async function table(hasOthers = false) {
   const found = new Set<string>()
   const batches = new Map<number, Buffer>()
   const planted: (() => object | Promise<object>)[] = []
-  const store = {
+  const log = {
     logStartOffset: 0,
     highWatermark: 0,
     append({ bytes }: { bytes: Rope }) {
-      const [baseOffset, batch] = [store.highWatermark, Buffer.from(flattenRope(bytes))]
+      const baseOffset = log.highWatermark
+      const batch = Buffer.from(flattenRope(bytes))
       batch.writeBigInt64BE(BigInt(baseOffset))
       batches.set(baseOffset, batch)
-      store.highWatermark += 1
+      log.highWatermark += 1
       oracle.isStopping = true
       return { error: 'NONE', baseOffset }
     },
     read: ({ from }: { from: number }) => planted.shift()?.() ?? { error: 'NONE', records: ropeOf(batches.get(from)!) },
   }
-  const leader = { store, version: 1, ask: async (request: () => unknown) => ({ value: await request() }) }
+  const leader = { log, version: 1, ask: async (request: () => unknown) => ({ value: await request() }) }
   const oracle: CompactionOracle = new CompactionOracle(
     {
       hasOthers,

@@ -6,7 +6,7 @@
 import type { Offset } from '../../src/base/ids.ts'
 import type { Prng } from '../../src/base/prng.ts'
 import { flattenRope, ropeOf } from '../../src/base/rope.ts'
-import type { PartitionStore } from '../../src/engine/api/storage.ts'
+import type { PartitionApi } from '../../src/engine/api/storage.ts'
 import { endOf } from '../../src/log/segments/scan.ts'
 import { buildBatch } from '../../src/wire/build-batch.ts'
 import { batchHeaderBytes, readBatchHeader } from '../../src/wire/record-batch.ts'
@@ -24,7 +24,7 @@ export interface CompactionPlan {
 
 /** The partition's current leader. */
 export interface TableLeader {
-  readonly store: PartitionStore
+  readonly log: PartitionApi
   /** The version of the partition's metadata record, as this node knows it. */
   readonly version: number
   /**
@@ -94,7 +94,7 @@ export class CompactionOracle {
         {},
       )
       const answer = await leader?.ask(() =>
-        leader.store.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1),
+        leader.log.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1),
       )
       if (answer?.value.error === 'NONE') {
         const { baseOffset } = answer.value
@@ -126,17 +126,17 @@ export class CompactionOracle {
     const ground = this.#ground
     const leader = await ground.leader()
     if (leader === null) return
-    const { store, version } = leader
+    const { log, version } = leader
     const acknowledged = this.#sent.filter(({ offset }) => offset !== null)
     const found: Found[] = []
-    const end = store.highWatermark
+    const end = log.highWatermark
     // A compaction during a slow read may remove a record whose successor lies beyond `end`. The read must find it.
     const mustReadOn = (next: Offset) =>
       leader.version !== version &&
-      next < store.highWatermark &&
+      next < log.highWatermark &&
       this.#missing(acknowledged, found, end).some(one => one.isLost)
-    for (let next = store.logStartOffset; next < end || mustReadOn(next); ) {
-      const answer = await leader.ask(() => store.read({ from: next, bytesMax: readBytesMax, minOne: true }))
+    for (let next = log.logStartOffset; next < end || mustReadOn(next); ) {
+      const answer = await leader.ask(() => log.read({ from: next, bytesMax: readBytesMax, minOne: true }))
       if (answer === null) return
       const { error, records, release } = answer.value
       const bytes = Buffer.from(flattenRope(records))

@@ -25,7 +25,8 @@ test('the same seed repeats a cluster simulation event by event', () => {
   for (const scenario of clusterScenarios.filter(({ name }) =>
     ['storm', 'close', 'zombie-own-seal-in-flight'].includes(name),
   )) {
-    const [first, second] = [runCluster({ seed: 3, scenario }), runCluster({ seed: 3, scenario })]
+    const first = runCluster({ seed: 3, scenario })
+    const second = runCluster({ seed: 3, scenario })
     assert.equal(second.hash, first.hash, scenario.name)
     assert.deepEqual(second.counts, first.counts)
     hashes.add(first.hash)

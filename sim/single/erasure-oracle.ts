@@ -4,7 +4,7 @@
  */
 import type { Offset } from '../../src/base/ids.ts'
 import { ropeOf } from '../../src/base/rope.ts'
-import type { PartitionStore, Storage } from '../../src/engine/api/storage.ts'
+import type { PartitionApi, Storage } from '../../src/engine/api/storage.ts'
 import type { FileSystem } from '../../src/io/testing/file-system.ts'
 import type { SimulatedBucket } from '../../src/io/testing/object-store.ts'
 import { type BatchOptions, buildBatch, type RecordDraft } from '../../src/wire/build-batch.ts'
@@ -159,7 +159,7 @@ export class ErasureOracle {
     return base
   }
 
-  #atLeader(name: string, attempt: (partition: PartitionStore) => Promise<boolean>): Promise<void> {
+  #atLeader(name: string, attempt: (partition: PartitionApi) => Promise<boolean>): Promise<void> {
     return this.#until(`the leader of ${name} does not get there: ${attempt}`, async engines => {
       const leader = engines.map(engine => engine.topicByName(name)?.partitions[0]).find(one => one?.isReady)
       return leader !== undefined && attempt(leader)
@@ -177,7 +177,7 @@ export class ErasureOracle {
 }
 
 /** Whether the partition serves a record that contains `text`. Null if it cannot be read now. */
-async function serves(partition: PartitionStore, text: string): Promise<boolean | null> {
+async function serves(partition: PartitionApi, text: string): Promise<boolean | null> {
   for (let from = partition.logStartOffset; from < partition.highWatermark; ) {
     const read = await partition.read({ from, bytesMax: 1, minOne: true })
     if (read.error !== 'NONE' || read.records.length === 0) return null

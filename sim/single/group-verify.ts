@@ -1,7 +1,7 @@
 /** Checks of all consumer groups, which run while their clients are paused. */
 import type { Offset } from '../../src/base/ids.ts'
 import { offsetsTopicName } from '../../src/config/topic-names.ts'
-import type { PartitionStore } from '../../src/engine/api/storage.ts'
+import type { PartitionApi } from '../../src/engine/api/storage.ts'
 import { type GroupWorkload, noMember } from './group-workload.ts'
 import type { NodeTuning } from './tuning.ts'
 import type { Process } from './world.ts'
@@ -60,7 +60,7 @@ export async function checkGrowth(groups: GroupWorkload, tuning: NodeTuning): Pr
   const { process } = world
   // Skips runs with a high rewrite threshold, because filling that log would take longer than the rest of the run.
   if (process === null || world.damaged || tuning.offsetsRewriteBytesMin > rewriteBytesMinMax) return
-  const stores = process.node.storage.topicByName(offsetsTopicName)?.partitions ?? []
+  const logs = process.node.storage.topicByName(offsetsTopicName)?.partitions ?? []
   await world.sleep(rewriteRetryMs)
   // With an object store, the log start advances only once the rewrite is uploaded. After a store fault, the upload is
   // retried within a minute.
@@ -76,12 +76,12 @@ export async function checkGrowth(groups: GroupWorkload, tuning: NodeTuning): Pr
     await world.sleep(uploadMsMax)
   }
   await world.sleep(100)
-  for (const store of stores) {
+  for (const log of logs) {
     if (!process.alive) return
-    const { bytes, liveBytes } = await measure(store)
+    const { bytes, liveBytes } = await measure(log)
     const bound = 2 * Math.max(tuning.offsetsRewriteBytesMin, 5 * liveBytes) + slackBytes
     if (bytes > bound) {
-      const what = `${offsetsTopicName}-${store.index} has ${bytes} bytes from its log start on`
+      const what = `${offsetsTopicName}-${log.index} has ${bytes} bytes from its log start on`
       world.broken('unbounded growth', `${what}; with ${liveBytes} that hold it may have ${bound}`)
     }
   }
@@ -92,11 +92,11 @@ const uploadMsMax = 70_000
 const slackBytes = 4000
 
 /** Measures the bytes of all batches, and the uncompressed bytes of the newest record of each key. */
-async function measure(store: PartitionStore): Promise<{ readonly bytes: number; readonly liveBytes: number }> {
+async function measure(log: PartitionApi): Promise<{ readonly bytes: number; readonly liveBytes: number }> {
   const newest = new Map<string, number>()
   let bytes = 0
-  for (let at: number = store.logStartOffset; at < store.highWatermark; ) {
-    const { records, error } = await store.read({ from: at as Offset, bytesMax: 1 << 30, minOne: true })
+  for (let at: number = log.logStartOffset; at < log.highWatermark; ) {
+    const { records, error } = await log.read({ from: at as Offset, bytesMax: 1 << 30, minOne: true })
     if (error !== 'NONE' || records.length === 0) break
     const all = Buffer.concat(records.chunks as Buffer[])
     for (let from = 0; from < all.length; ) {

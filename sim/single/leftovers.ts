@@ -15,8 +15,8 @@ export const tidyMs = 4000
 export function logStarts(workload: Workload, process: Process): ReadonlyMap<string, number> {
   const starts = new Map<string, number>()
   for (const partition of [...workload.partitions]) {
-    const store = workload.store(process, partition)
-    if (store !== null) starts.set(`${partition.topicId}-${partition.index}`, store.logStartOffset)
+    const log = workload.log(process, partition)
+    if (log !== null) starts.set(`${partition.topicId}-${partition.index}`, log.logStartOffset)
   }
   // The topics of groups, the text protocol and transactions keep deleted segments for the default minute, so their old
   // segments are not checked.

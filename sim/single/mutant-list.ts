@@ -67,18 +67,18 @@ export const mutants: readonly Mutant[] = [
     bug: {
       edits: [
         {
-          file: 'src/log/log-store.ts',
+          file: 'src/log/log-manager.ts',
           find: '    await saveCheckpointTable(this.io.disk, ++this.#tableNumber, {',
           replace:
             '    const first = this.files.live[count]?.seq ?? 0\n    await this.files.free(count)\n    await saveCheckpointTable(this.io.disk, ++this.#tableNumber, {',
         },
         {
-          file: 'src/log/log-store.ts',
+          file: 'src/log/log-manager.ts',
           find: 'fromFileSeq: this.files.live[count]?.seq ?? 0',
           replace: 'fromFileSeq: first',
         },
         {
-          file: 'src/log/log-store.ts',
+          file: 'src/log/log-manager.ts',
           find: '    await this.files.free(count)\n    this.eraser',
           replace: '    this.eraser',
         },
@@ -159,7 +159,7 @@ export const mutants: readonly Mutant[] = [
     name: 'loses the producer state of sealed segments',
     scenario: 'mixed',
     seedsMax: 300,
-    bug: edit('log/recovery/recovery.ts', 'producers = toProducers(body.producers)', 'producers = []'),
+    bug: edit('log/crash-recovery/recovery.ts', 'producers = toProducers(body.producers)', 'producers = []'),
   },
   {
     name: 'evicts bytes that are not flushed',
@@ -167,8 +167,8 @@ export const mutants: readonly Mutant[] = [
     seedsMax: 60,
     bug: edit(
       'log/flushing/partition-files.ts',
-      'await this.#store.descriptors.writeSynced(replica.logPath, sliceRope(left, 0, bytes).chunks, position)',
-      'this.#store.descriptors.writeSynced(replica.logPath, sliceRope(left, 0, bytes).chunks, position).catch(() => {})',
+      'await this.#logManager.descriptors.writeSynced(replica.logPath, sliceRope(left, 0, bytes).chunks, position)',
+      'this.#logManager.descriptors.writeSynced(replica.logPath, sliceRope(left, 0, bytes).chunks, position).catch(() => {})',
     ),
   },
   {
@@ -294,7 +294,7 @@ export const mutants: readonly Mutant[] = [
     bug: edit(
       'coordinator/state/state-log.ts',
       'const left = this.#pieces()',
-      'await this.#deps.store.deleteRecords(this.#deps.store.highWatermark)\n      const left = this.#pieces()',
+      'await this.#deps.partitionApi.deleteRecords(this.#deps.partitionApi.highWatermark)\n      const left = this.#pieces()',
     ),
   },
   {
@@ -303,8 +303,8 @@ export const mutants: readonly Mutant[] = [
     seedsMax: 20,
     bug: edit(
       'coordinator/state/state-log.ts',
-      'const start = from ?? store.highWatermark',
-      'const start = store.highWatermark',
+      'const start = from ?? partitionApi.highWatermark',
+      'const start = partitionApi.highWatermark',
     ),
   },
   {
@@ -333,8 +333,8 @@ export const mutants: readonly Mutant[] = [
     seedsMax: 20,
     bug: edit(
       'coordinator/state/state-log.ts',
-      'const end = store.highWatermark',
-      'const end = store.index === 0 ? store.logStartOffset : store.highWatermark',
+      'const end = partitionApi.highWatermark',
+      'const end = partitionApi.index === 0 ? partitionApi.logStartOffset : partitionApi.highWatermark',
     ),
   },
   {

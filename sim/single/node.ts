@@ -20,7 +20,7 @@ import { TopicCreator } from '../../src/broker/request/topic-creation.ts'
 import { compactionSettings } from '../../src/config/compaction-settings.ts'
 import { brokerConfigs, topicSettings } from '../../src/config/configs.ts'
 import { GroupCoordinator } from '../../src/coordinator/groups/coordinator.ts'
-import { RoutedQueueStore } from '../../src/coordinator/groups/share/routing/routed-queue-store.ts'
+import { RoutedQueueStorage } from '../../src/coordinator/groups/share/routing/routed-queue-storage.ts'
 import { TransactionCoordinator } from '../../src/coordinator/transactions/coordinator.ts'
 import { CoordinatorVerifier } from '../../src/coordinator/transactions/coordinator-verifier.ts'
 import { DanglingTransactions } from '../../src/coordinator/transactions/dangling-transactions.ts'
@@ -165,7 +165,7 @@ function textService(
   const { forwarder } = deps
   const fetchWaits = new DelayedFetches(clock)
   const routing = new StandaloneRouting({ storage: engine, clock, groups: deps.groups, fetchWaits })
-  const queueStore = new RoutedQueueStore({ storage: engine, clock, groups: deps.groups, forwarder })
+  const queueStorage = new RoutedQueueStorage({ storage: engine, clock, groups: deps.groups, forwarder })
   const fail = (error: unknown) => onFailure(error as Error)
   const append: HandleSubsystemDeps['append'] = (topic, partition, records) =>
     routing.append(topic, partition, records, clock.nowMs(), true)
@@ -183,13 +183,13 @@ function textService(
   }
   const nodeQueues = new QueueSubsystem({
     ...shared,
-    store: queueStore,
+    queueStorage: queueStorage,
     createTopic: (name, configs) => gateway.createTopic(name, { configs }),
   })
   const handles = new HandleSubsystem({ ...shared, queues: nodeQueues })
   const gatewayDeps: GatewayDeps = {
     ...deps,
-    queueStore,
+    queueStorage,
     queues: nodeQueues.share,
     shareSessions: nodeQueues.shareSessions,
     nodeQueues,

@@ -1,6 +1,6 @@
 /** Simulated consumers. Some follow the end of the log, and others read from random offsets. */
 import type { Prng } from '../../src/base/prng.ts'
-import type { PartitionStore } from '../../src/engine/api/storage.ts'
+import type { PartitionApi } from '../../src/engine/api/storage.ts'
 import type { Partition, Workload } from './workload.ts'
 import type { Process } from './world.ts'
 
@@ -12,12 +12,12 @@ export async function tailReader(workload: Workload, prng: Prng): Promise<void> 
   while (!workload.stopping) {
     const process = await workload.admitted()
     const partition = workload.pickPartition(prng)
-    const store = partition === null ? null : workload.store(process, partition)
-    if (partition === null || store === null) {
+    const log = partition === null ? null : workload.log(process, partition)
+    if (partition === null || log === null) {
       await workload.world.sleep(50)
       continue
     }
-    await followTail(workload, prng, process, partition, store)
+    await followTail(workload, prng, process, partition, log)
   }
 }
 
@@ -26,11 +26,11 @@ async function followTail(
   prng: Prng,
   process: Process,
   partition: Partition,
-  store: PartitionStore,
+  log: PartitionApi,
 ): Promise<void> {
-  let position: number = store.highWatermark
+  let position: number = log.highWatermark
   while (!workload.stopping && workload.acceptsClients && process.alive && workload.partitions.includes(partition)) {
-    if (!(await somethingNew(workload, store, position, process))) continue
+    if (!(await somethingNew(workload, log, position, process))) continue
     const result = await workload.read(process, partition, {
       from: position,
       bytesMax: prng.pick([1, 500, 4000, 100_000]),
@@ -51,23 +51,23 @@ async function followTail(
  */
 async function somethingNew(
   workload: Workload,
-  store: PartitionStore,
+  log: PartitionApi,
   position: number,
   process: Process,
 ): Promise<boolean> {
-  if (store.highWatermark > position) return true
+  if (log.highWatermark > position) return true
   let off = () => {}
   const told = await Promise.race([
     new Promise<boolean>(resolve => {
-      off = store.onChange(() => resolve(true))
+      off = log.onChange(() => resolve(true))
     }),
     workload.world.sleep(pollMs).then(() => false),
   ])
   off()
-  if (!told && process.alive && store.highWatermark > position) {
+  if (!told && process.alive && log.highWatermark > position) {
     workload.world.broken('lost wake-up', `nobody was told that ${position} can be read`)
   }
-  return store.highWatermark > position
+  return log.highWatermark > position
 }
 
 /** Repeatedly reads a range of records from a random offset. */
@@ -76,10 +76,10 @@ export async function catchUpReader(workload: Workload, prng: Prng): Promise<voi
     await workload.world.sleep(prng.between(1, 60))
     const process = await workload.admitted()
     const partition = workload.pickPartition(prng)
-    const store = partition === null ? null : workload.store(process, partition)
-    if (partition === null || store === null) continue
-    let position = prng.between(store.logStartOffset, store.highWatermark + 1)
-    if (prng.chance(0.02)) position = prng.pick([store.highWatermark + 5, Math.max(store.logStartOffset - 1, 0)])
+    const log = partition === null ? null : workload.log(process, partition)
+    if (partition === null || log === null) continue
+    let position = prng.between(log.logStartOffset, log.highWatermark + 1)
+    if (prng.chance(0.02)) position = prng.pick([log.highWatermark + 5, Math.max(log.logStartOffset - 1, 0)])
     for (let steps = prng.between(1, 10); steps > 0 && workload.acceptsClients && !workload.stopping; steps--) {
       const result = await workload.read(process, partition, {
         from: position,

@@ -4,7 +4,7 @@ import { it } from 'node:test'
 import { Prng } from '../../src/base/prng.ts'
 import { ropeOf } from '../../src/base/rope.ts'
 import { tieringSettings } from '../../src/config/tiering-settings.ts'
-import type { PartitionStore, Topic } from '../../src/engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../src/engine/api/storage.ts'
 import type { Engine } from '../../src/engine/engine.ts'
 import type { ObjectStore } from '../../src/io/object-store.ts'
 import { parsePartitionKey } from '../../src/objects/keys.ts'
@@ -21,7 +21,7 @@ const tuning = { ...drawTuning(new Prng(1)), retentionCheckMs: 5 * minuteMs, arc
 
 class Archived {
   readonly world = new World(1, openEngine(tuning))
-  readonly bucket = this.world.useStore()
+  readonly bucket = this.world.useObservable()
   /** Of all lives: `put`, `get`, `list` or `remove`, and of what. */
   readonly asked: (readonly [operation: string, key: string])[] = []
   /** After that put the process dies, before it hears of it. */
@@ -86,7 +86,7 @@ class Archived {
     const { scheduler } = this.world
     const beganMs = scheduler.nowMs
     const batch = buildBatch([{ value: 'one', timestampMs: scheduler.wallMs }])
-    const sent = (partitions[0] as PartitionStore).append({ header: readBatchHeader(batch), bytes: ropeOf(batch) }, -1)
+    const sent = (partitions[0] as PartitionApi).append({ header: readBatchHeader(batch), bytes: ropeOf(batch) }, -1)
     assert.equal((await this.done(sent)).error, 'NONE')
     return scheduler.nowMs - beganMs
   }

@@ -111,7 +111,8 @@ export class TextWorkload {
     }
     world.count('cursors drained')
     await world.sleep(commitsMs)
-    const [faults, isLater] = [world.faults.length, this.#workload.stopping]
+    const faults = world.faults.length
+    const isLater = this.#workload.stopping
     this.#isDrained = process.alive && faults === 0 && isLater
   }
 

@@ -98,7 +98,7 @@ export const transactionMutants: readonly Mutant[] = [
     name: 'a restart forgets which transactions were open',
     scenario: 'transactions',
     seedsMax: 60,
-    bug: edit('log/producers/producer-table.ts', 'row.transactionStart as Offset | -1', '-1'),
+    bug: edit('log/producers/producer-schema.ts', 'row.transactionStart as Offset | -1', '-1'),
   },
   {
     name: 'transactions that a restore left open are aborted, whatever their coordinator decided',

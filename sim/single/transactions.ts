@@ -62,7 +62,7 @@ export async function makeTopics(workload: Workload, plan: TransactionsPlan): Pr
 }
 
 export function serverOf({ storage, groups, transactions, verifier, appends }: Node): Server {
-  const storeOf = (topic: string, partition: number) => storage.topicByName(topic)?.partitions[partition]
+  const logOf = (topic: string, partition: number) => storage.topicByName(topic)?.partitions[partition]
   const add = async ({ transactionalId, self }: ProducerIdentity, topic: string, partition: number) => {
     const asked = { transactionalId, ...self, partitions: [{ topic, partition }], verifyOnly: false, version: 0 }
     return (await transactions.addPartitions(asked)).errors[0] as KafkaErrorName
@@ -77,11 +77,11 @@ export function serverOf({ storage, groups, transactions, verifier, appends }: N
       return partition === null ? 'COORDINATOR_NOT_AVAILABLE' : add(who, offsetsTopicName, partition)
     },
     async produce({ transactionalId, version }, topic, partition, bytes) {
-      const store = storeOf(topic, partition)
-      if (store === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
+      const log = logOf(topic, partition)
+      if (log === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
       const copy = Buffer.from(bytes)
       const batch = { header: readBatchHeader(copy), bytes: ropeOf(copy) }
-      const asked = { transactionalId, topic, partition: store, batch, acks: -1, adds: version === 2 } as const
+      const asked = { transactionalId, topic, partition: log, batch, acks: -1, adds: version === 2 } as const
       return (await appends.append(asked)).error
     },
     async stage({ transactionalId, self, version }, { group, partition, member }, offset) {
@@ -123,10 +123,10 @@ export function serverOf({ storage, groups, transactions, verifier, appends }: N
       return { error: error === 'NONE' ? (told[0]?.error ?? error) : error, offset: told[0]?.offset ?? -1 }
     },
     async read(topic, partition, from, bytesMax) {
-      const store = storeOf(topic, partition)
+      const log = logOf(topic, partition)
       const nothing = { bytes: Buffer.alloc(0), aborted: [], lastStableOffset: -1, highWatermark: -1 }
-      if (store === undefined) return { error: 'UNKNOWN_TOPIC_OR_PARTITION', ...nothing }
-      const wanted = [wantedFrom(store, from as Offset, bytesMax, { isCommitted: true })]
+      if (log === undefined) return { error: 'UNKNOWN_TOPIC_OR_PARTITION', ...nothing }
+      const wanted = [wantedFrom(log, from as Offset, bytesMax, { isCommitted: true })]
       const [got] = await readInOrder(wanted, bytesMax, new Set())
       if (got === undefined || got.error !== 'NONE') return { error: got?.error ?? 'UNKNOWN_SERVER_ERROR', ...nothing }
       const { aborted = [], highWatermark, lastStableOffset, records, release } = got

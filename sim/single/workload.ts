@@ -8,7 +8,7 @@ import { BufferPool, type PooledBuffer } from '../../src/base/buffer-pool.ts'
 import type { Offset, TopicId } from '../../src/base/ids.ts'
 import type { Prng } from '../../src/base/prng.ts'
 import { ropeFrom } from '../../src/base/rope.ts'
-import type { Acks, FoundRecord, PartitionStore, ReadOutcome, Topic } from '../../src/engine/api/storage.ts'
+import type { Acks, FoundRecord, PartitionApi, ReadOutcome, Topic } from '../../src/engine/api/storage.ts'
 import { readBatchHeader } from '../../src/wire/record-batch.ts'
 import {
   type BatchSpec,
@@ -243,17 +243,17 @@ export class Workload {
     if (!this.stopping) this.world.broken('stuck', `topic ${id} cannot be deleted`)
   }
 
-  store(process: Process, partition: Partition): PartitionStore | null {
-    const store = process.node.storage.topicById(partition.topicId)?.partitions[partition.index]
+  log(process: Process, partition: Partition): PartitionApi | null {
+    const log = process.node.storage.topicById(partition.topicId)?.partitions[partition.index]
     const wanted = this.partitions.includes(partition)
-    if (store === undefined && wanted) {
+    if (log === undefined && wanted) {
       // Corruption may have destroyed the newest topic changes. The node must report that, and then no guarantees apply
       // to the partition.
       if (this.world.damageReported) this.world.record({ type: 'deleting', partition: partition.key })
       else this.world.broken('lost topic', `${partition.key} of ${partition.plan.name} is not there`)
       this.partitions.splice(this.partitions.indexOf(partition), 1)
     }
-    return store ?? null
+    return log ?? null
   }
 
   pickPartition(prng: Prng): Partition | null {
@@ -308,8 +308,8 @@ export class Workload {
   /** Sends a batch once, to the running process. Returns `dead` if the process ends before it responds. */
   async send(prng: Prng, partition: Partition, made: MadeBatch, acks: Acks, inOrder: boolean): Promise<SendResult> {
     const process = await this.admitted()
-    const store = this.store(process, partition)
-    if (store === null) return 'refused'
+    const log = this.log(process, partition)
+    if (log === null) return 'refused'
     this.#requests += 1
     const request = this.#requests
     this.world.record({ type: 'send', request, batch: made.sent, acks, inOrder })
@@ -317,9 +317,7 @@ export class Workload {
     const { chunks, release } = asReceived(prng, made.bytes, this.#memory)
     const bytes = ropeFrom(chunks)
     this.open.set(request, `append of batch ${made.sent.id} to ${partition.key}`)
-    const answer = await this.world.ask(process, () =>
-      store.append({ header: readBatchHeader(made.bytes), bytes }, acks),
-    )
+    const answer = await this.world.ask(process, () => log.append({ header: readBatchHeader(made.bytes), bytes }, acks))
     this.open.delete(request)
     if (answer.kind !== 'answered') {
       if (answer.kind === 'failed') this.#noteFailure('append', answer.error)
@@ -342,15 +340,15 @@ export class Workload {
 
   /** Reads once. Null when the process died or the partition is gone. */
   async read(process: Process, partition: Partition, spec: ReadSpec): Promise<ReadResult | null> {
-    const store = this.store(process, partition)
-    if (store === null) return null
+    const log = this.log(process, partition)
+    if (log === null) return null
     this.#requests += 1
     const request = this.#requests
     const { from, bytesMax, minOne, lingerMs, forgets } = spec
     this.world.record({ type: 'reading', request, partition: partition.key, from })
     this.world.count('reads')
     this.open.set(request, `read of ${partition.key} from ${from}`)
-    const answer = await this.world.ask(process, () => store.read({ from: from as Offset, bytesMax, minOne }))
+    const answer = await this.world.ask(process, () => log.read({ from: from as Offset, bytesMax, minOne }))
     this.open.delete(request)
     if (answer.kind === 'failed') this.#noteFailure('read', answer.error)
     if (answer.kind !== 'answered') return null
@@ -370,17 +368,17 @@ export class Workload {
   }
 
   noteMarks(process: Process, partition: Partition): void {
-    const store = this.store(process, partition)
-    if (store === null) return
-    const { highWatermark, logStartOffset } = store
+    const log = this.log(process, partition)
+    if (log === null) return
+    const { highWatermark, logStartOffset } = log
     this.world.record({ type: 'marks', partition: partition.key, marks: { highWatermark, logStartOffset } })
   }
 
   async trim(process: Process, partition: Partition, before: number): Promise<void> {
-    const store = this.store(process, partition)
-    if (store === null) return
+    const log = this.log(process, partition)
+    if (log === null) return
     this.world.record({ type: 'trim', partition: partition.key, before })
-    const answer = await this.world.ask(process, () => store.deleteRecords(before as Offset))
+    const answer = await this.world.ask(process, () => log.deleteRecords(before as Offset))
     if (answer.kind === 'failed') this.#noteFailure('deleteRecords', answer.error)
     if (answer.kind !== 'answered' || answer.value.error !== 'NONE') return
     this.world.count('trims')
@@ -392,14 +390,14 @@ export class Workload {
    * Looks up an offset by timestamp. Valid only while no other client is active, after a drain between `marks`.
    */
   async findByTime(process: Process, partition: Partition, timestampMs: number | null, marks: Marks): Promise<void> {
-    const store = this.store(process, partition)
-    if (store === null || haveMoved(marks, store)) return
+    const log = this.log(process, partition)
+    if (log === null || haveMoved(marks, log)) return
     const answer = await this.world.ask(process, () =>
-      timestampMs === null ? store.findMaxTimestamp() : store.findByTime(timestampMs),
+      timestampMs === null ? log.findMaxTimestamp() : log.findByTime(timestampMs),
     )
     if (answer.kind === 'failed') this.#noteFailure('find by time', answer.error)
     // Skips the check if the log has changed meanwhile, because either result is then correct.
-    if (answer.kind !== 'answered' || haveMoved(marks, store)) return
+    if (answer.kind !== 'answered' || haveMoved(marks, log)) return
     this.world.count('searches by time')
     const found = toFound(answer.value)
     if (timestampMs === null) this.world.record({ type: 'found latest', partition: partition.key, found })

@@ -130,7 +130,7 @@ export class World {
   }
 
   /** Adds an object store, which the next process uses and which outlives all processes. */
-  useStore(): SimulatedBucket {
+  useObservable(): SimulatedBucket {
     this.bucket = new SimulatedBucket(
       this.scheduler.clock(() => true),
       this.prng.fork(),

@@ -421,7 +421,8 @@ for (const isEarlier of [false, true]) {
       process.kill()
       const files = new TableFiles(world.tableStore(), folder, world.scheduler.prng)
       const metadata = world.metadata ?? assert.fail()
-      const [snapshot, sync] = [metadata.snapshots[0]!, Buffer.alloc(16)]
+      const snapshot = metadata.snapshots[0]!
+      const sync = Buffer.alloc(16)
       const putBoundsBack = async () => {
         const [open] = await files.manifestsOf(snapshot)
         const bytes = encodeManifest(files.location, metadata.schemas[0]!, [[], [], expired], sync)

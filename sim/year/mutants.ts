@@ -1,10 +1,15 @@
 /** Planted bugs that the simulated year must find. Each takes out something that frees, bounds or restores. */
 import type { NodesMutant } from '../full/mutants/mutant.ts'
 
-const [season, cluster, floods] = ['season-standalone', 'season-cluster', 'floods-standalone']
+const season = 'season-standalone'
+const cluster = 'season-cluster'
+const floods = 'floods-standalone'
 
 const bug = (name: string, scenario: string, says: string, ...edits: [string, string, string][]) => ({
-  ...{ name, scenario, says, seedsMax: 1 },
+  name,
+  scenario,
+  says,
+  seedsMax: 1,
   edits: edits.map(([file, find, replace]) => ({ file: `src/${file}`, find, replace })),
 })
 
@@ -51,7 +56,7 @@ export const yearMutants: readonly NodesMutant[] = [
   ]),
   bug('a leader remembers every add', season, 'Generation.batches', [
     'services/queues/dedup/add-cache.ts',
-    'this.#young = new Generation()',
+    'this.#young = new Period()',
     '',
   ]),
   bug(

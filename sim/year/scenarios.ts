@@ -54,7 +54,7 @@ export const bounds: Readonly<Record<string, number>> = {
   'ChangeFinder.#seen': 1000,
   // Emptied when the journal is full, which takes weeks here.
   'RaftDriver.#raft': 4000,
-  'RaftStore.#pins': 4000,
+  'RaftStorage.#pins': 4000,
   // Emptied every few days: two generations of 16 adds, each in a Map and an array.
   'Generation.batches': 64,
 }
@@ -81,13 +81,24 @@ function scenario(name: string, who: string, days: number, shape: Partial<NodesS
   return {
     name,
     title: `nothing keeps growing on ${who} in ${days} days of churn and a flood`,
-    ...{ hasOwnClients: true, isCalm: true, isUnhurried: true, rewritesSoon: true, storeShare: 1, ...shape },
+    hasOwnClients: true,
+    isCalm: true,
+    isUnhurried: true,
+    rewritesSoon: true,
+    storeShare: 1,
+    ...shape,
     configs: { ...floodConfigs, 'super.users': principal, 'group.initial.rebalance.delay.ms': '0' },
     tuning: () => ({
-      ...{ compaction: compactionSettings, tiering: { ...tieringSettings, blockCacheBytes: 1 << 18 } },
-      ...{ retentionCheckMs: 300_000, cacheBytes: 1 << 20, journalBytes, journalFileBytes: 1 << 18 },
-      ...{ flushThinBytes: 0, isStoredByDefault: shape.isStateless === true },
-      ...{ offsetsRewriteBytesMin: 1 << 14, offsetsRewriteBatchBytes: 1 << 14 },
+      compaction: compactionSettings,
+      tiering: { ...tieringSettings, blockCacheBytes: 1 << 18 },
+      retentionCheckMs: 300_000,
+      cacheBytes: 1 << 20,
+      journalBytes,
+      journalFileBytes: 1 << 18,
+      flushThinBytes: 0,
+      isStoredByDefault: shape.isStateless === true,
+      offsetsRewriteBytesMin: 1 << 14,
+      offsetsRewriteBatchBytes: 1 << 14,
     }),
     async run(run) {
       const backups: OldBackup[] = []
@@ -100,7 +111,8 @@ function scenario(name: string, who: string, days: number, shape: Partial<NodesS
 
 async function live(run: NodesRun, days: number, backups: OldBackup[]): Promise<void> {
   const churn = new Churn(run)
-  const [stored, entries] = [new Levels(), new Levels()]
+  const stored = new Levels()
+  const entries = new Levels()
   const starts: [early: number[], late: number[]] = [[], []]
   const counted: { isLate: boolean; nodes: Map<string, number>[] }[] = []
   await complete(run, churn.begin())
@@ -202,4 +214,4 @@ const sum = <T>(items: Iterable<T>, of: (item: T) => number) => [...items].reduc
 
 /** The simulator's own objects, and the log cache, whose batches hold deleted replicas until its budget evicts them. */
 const isLeftOut = (object: object) =>
-  ['MemoryDisk', 'OpenFile', 'InProcessLinks', 'LogCache'].includes(object.constructor?.name)
+  ['MemoryDisk', 'OpenFile', 'InProcessNetwork', 'LogCache'].includes(object.constructor?.name)

@@ -29,7 +29,7 @@ import { TopicCreator } from '../broker/request/topic-creation.ts'
 import type { BrokerConfigs } from '../config/configs.ts'
 import { liveConfigs } from '../config/dynamic-configs.ts'
 import { type CoordinatorBounds, GroupCoordinator } from '../coordinator/groups/coordinator.ts'
-import { RoutedQueueStore } from '../coordinator/groups/share/routing/routed-queue-store.ts'
+import { RoutedQueueStorage } from '../coordinator/groups/share/routing/routed-queue-storage.ts'
 import { type TransactionBounds, TransactionCoordinator } from '../coordinator/transactions/coordinator.ts'
 import { CoordinatorVerifier } from '../coordinator/transactions/coordinator-verifier.ts'
 import { DanglingTransactions } from '../coordinator/transactions/dangling-transactions.ts'
@@ -158,7 +158,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     groups,
     handleHere: (api, body) => broker.handleHere(api, body),
   })
-  const queueStore = new RoutedQueueStore({ storage, clock, groups, forwarder })
+  const queueStorage = new RoutedQueueStorage({ storage, clock, groups, forwarder })
   const markers = new MarkerWriter({ storage, groups })
   const transactions = new TransactionCoordinator({
     ...options,
@@ -197,7 +197,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     compute,
     configs,
     forwarder,
-    store: queueStore,
+    queueStorage: queueStorage,
     memoryBytesMax: options.queueBytesMax,
     mayJobHaveCrashed: options.mayJobHaveCrashed,
     hasRefusedIds: (): boolean => deduplicator.leader.hasRefusedIds,
@@ -248,7 +248,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     adminChanges: new AdminChangeQueue(clock),
     topicMaker: new TopicCreator(storage, configs),
     groups,
-    queueStore,
+    queueStorage,
     forwarder,
     transactions,
     queues: queues.share,
@@ -342,7 +342,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
     queues,
     holdForQueues({
       ...deps,
-      store: queueStore,
+      queueStorage: queueStorage,
       held: queues.loaded.held,
       gateway: () => services.ownGateway(peerConnection.principal),
     }),

@@ -14,9 +14,9 @@ import { sharedConfigs } from '../config/shared-configs.ts'
 import { Engine } from '../engine/engine.ts'
 import type { ClusterConfig, EngineHooks, EngineIo, EngineSettings } from '../engine/settings.ts'
 import type { Calls } from '../io/network.ts'
-import type { LogStoreSettings } from '../log/log-store.ts'
+import type { LogManagerSettings } from '../log/log-manager.ts'
+import type { NodeCallHandler } from '../node/in-process-network.ts'
 import type { PeerAddressTracker } from '../node/joining/known-nodes.ts'
-import type { LinkCallHandler } from '../node/links.ts'
 import type { Node } from '../node/node.ts'
 import type { AssembledBroker } from './broker.ts'
 import { assembleBroker, type BrokerOptions } from './broker.ts'
@@ -44,13 +44,15 @@ export interface ClusterOptions extends Omit<ClusterConfig, 'network'> {
   readonly attach?: ((engine: Engine, onFailure: (error: unknown) => void) => PeerAddressTracker) | undefined
 }
 
-/** The connections to the other nodes: sockets in a server, in-memory links otherwise. The caller closes them. */
+/**
+ * The connections to the other nodes: sockets in a server, an `InProcessEndpoint` otherwise. The caller closes them.
+ */
 export interface PeerConnections extends Calls, Pick<ClusterConfig['network'], 'send'> {
   /** Opens the connections with this node's identity. Called again when the node gets a new incarnation number. */
   open(
     self: ClusterConfig['identity'] & { readonly incarnation: number },
     node: Node,
-    answerCall: LinkCallHandler,
+    answerCall: NodeCallHandler,
   ): void
   /** Rejects when another node refuses this one permanently. */
   readonly whenRefused: Promise<never>
@@ -59,7 +61,7 @@ export interface PeerConnections extends Calls, Pick<ClusterConfig['network'], '
 }
 
 /** Extracts the engine's settings from the broker configs. */
-export function engineSettings(configs: BrokerConfigs, log: LogStoreSettings): EngineSettings {
+export function engineSettings(configs: BrokerConfigs, log: LogManagerSettings): EngineSettings {
   const { settings } = configs
   return {
     log,
@@ -127,7 +129,8 @@ export class BrokerNode implements AsyncDisposable {
    * So this also waits until the node's own metadata lists its disk.
    */
   async register(addresses: readonly NodeAddress[]): Promise<void> {
-    const [{ engine }, peers] = [this, this.#peers]
+    const { engine } = this
+    const peers = this.#peers
     if (peers === null) return
     const refuseLostDisks = () => peers.refuseDisks?.(engine.node.refusedDisks)
     refuseLostDisks()

@@ -44,7 +44,8 @@ test('the checksums of two adjacent ranges combine into the checksum of both', (
   const prng = new Prng(4)
   const bytes = prng.bytes(70_000)
   for (const length of [0, 1, 2, 3, 255, 256, 65_536, ...Array.from({ length: 100 }, () => prng.between(0, 70_000))]) {
-    const [first, second] = [bytes.subarray(0, 70_000 - length), bytes.subarray(70_000 - length)]
+    const first = bytes.subarray(0, 70_000 - length)
+    const second = bytes.subarray(70_000 - length)
     assert.equal(joinCrc32c(crc32c(first), crc32c(second), length), crc32c(bytes), `${length} bytes behind`)
   }
 })

@@ -4,7 +4,7 @@
  */
 import { TidelogError } from './errors.ts'
 
-/** The initial feature level. A command needs only this level unless its entry in `commandTables` names another. */
+/** The initial feature level. A command needs only this level unless its entry in `commandSchemas` names another. */
 export const firstFeatureLevel = 1
 /** The feature level for adding partitions to existing topics. */
 export const growingTopics = 2

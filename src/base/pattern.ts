@@ -57,7 +57,8 @@ const tokens =
 /** Returns the approximate number of characters and classes after all counted repetitions are expanded. */
 function estimatedPatternSize(source: string): number {
   const enclosing: number[] = []
-  let [size, last] = [0, 0]
+  let size = 0
+  let last = 0
   for (const [token, quoted, count] of source.matchAll(tokens)) {
     if (token === '(') {
       enclosing.push(size)

@@ -1,12 +1,19 @@
 /** The checksum of LZ4's frames: xxHash32 with seed 0. */
 export function xxHash32(bytes: Buffer): number {
-  const [prime1, prime2, prime3, prime4, prime5] = [0x9e3779b1, 0x85ebca77, 0xc2b2ae3d, 0x27d4eb2f, 0x165667b1]
+  const prime1 = 0x9e3779b1
+  const prime2 = 0x85ebca77
+  const prime3 = 0xc2b2ae3d
+  const prime4 = 0x27d4eb2f
+  const prime5 = 0x165667b1
   let hash = prime5
   let at = 0
   if (bytes.length >= 16) {
     const round = (lane: number, from: number) =>
       Math.imul(rotateLeft(lane + Math.imul(bytes.readInt32LE(from), prime2), 13), prime1)
-    let [a, b, c, d] = [prime1 + prime2, prime2, 0, -prime1]
+    let a = prime1 + prime2
+    let b = prime2
+    let c = 0
+    let d = -prime1
     for (; at + 16 <= bytes.length; at += 16) {
       a = round(a, at)
       b = round(b, at + 4)

@@ -18,8 +18,12 @@ const connection = testConnection
 
 const acl = { resourceType: 2, resourceName: 't', principal: 'User:a', host: '*', operation: 3, permissionType: 3 }
 const aclFilter = {
-  ...{ resourceTypeFilter: 1, resourceNameFilter: null, principalFilter: null, hostFilter: null },
-  ...{ operation: 1, permissionType: 1 },
+  resourceTypeFilter: 1,
+  resourceNameFilter: null,
+  principalFilter: null,
+  hostFilter: null,
+  operation: 1,
+  permissionType: 1,
 }
 
 const producer = { producerId: 0, producerEpoch: 0 }
@@ -103,8 +107,14 @@ function requestOf(name: ApiName, version: number, { storage }: TestBroker): unk
     shareGroupHeartbeat: { groupId: 'g', memberId: 'm', memberEpoch: 0, subscribedTopicNames: ['t'] },
     shareGroupDescribe: { groupIds: ['g'] },
     shareFetch: {
-      ...{ groupId: 'g', memberId: 'm', shareSessionEpoch: 0, forgottenTopicsData: [] },
-      ...{ maxWaitMs: 0, minBytes: 0, maxRecords: 1, batchSize: 1 },
+      groupId: 'g',
+      memberId: 'm',
+      shareSessionEpoch: 0,
+      forgottenTopicsData: [],
+      maxWaitMs: 0,
+      minBytes: 0,
+      maxRecords: 1,
+      batchSize: 1,
       topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }],
     },
     shareAcknowledge: { groupId: 'g', memberId: 'm', shareSessionEpoch: 1, topics: [] },
@@ -165,7 +175,9 @@ function requestOf(name: ApiName, version: number, { storage }: TestBroker): unk
     addOffsetsToTxn: { transactionalId: 'x', ...producer, groupId: 'g' },
     endTxn: { transactionalId: 'x', ...producer, committed: true },
     txnOffsetCommit: {
-      ...{ transactionalId: 'x', groupId: 'g', ...producer },
+      transactionalId: 'x',
+      groupId: 'g',
+      ...producer,
       topics: [
         { name: 't', topicId, partitions: [{ partitionIndex: 0, committedOffset: 0, committedMetadata: null }] },
       ],
@@ -173,7 +185,9 @@ function requestOf(name: ApiName, version: number, { storage }: TestBroker): unk
     writeTxnMarkers: {
       markers: [
         {
-          ...{ ...producer, transactionResult: true, coordinatorEpoch: 0 },
+          ...producer,
+          transactionResult: true,
+          coordinatorEpoch: 0,
           topics: [{ name: 't', partitionIndexes: [0] }],
         },
       ],

@@ -9,7 +9,7 @@ import { invariant } from '../base/invariant.ts'
 import { emptyRope, type Rope, sliceRope } from '../base/rope.ts'
 import { type ConnectionQuotas, connectionQuotas } from '../config/dynamic-configs.ts'
 import type { GroupCoordinator } from '../coordinator/groups/coordinator.ts'
-import type { RoutedQueueStore } from '../coordinator/groups/share/routing/routed-queue-store.ts'
+import type { RoutedQueueStorage } from '../coordinator/groups/share/routing/routed-queue-storage.ts'
 import { asOneService } from '../io/lifetime.ts'
 import type { OtherNames } from '../security/principal.ts'
 import { type Api, apis, servesVersion } from '../wire/api-keys.ts'
@@ -121,8 +121,8 @@ export class Broker implements AsyncDisposable {
   }
 
   /** The stored state of queues, for tests and simulated clients. */
-  get queueStore(): RoutedQueueStore {
-    return this.#handlerDeps.queueStore
+  get queueStorage(): RoutedQueueStorage {
+    return this.#handlerDeps.queueStorage
   }
 
   /** The current connection limits, which dynamic broker configs can change. */

@@ -77,7 +77,11 @@ async function fetched({ ask }: TestBroker, more: object = {}, place: object = {
 
 async function created({ ask }: TestBroker, more: object, times = 1): Promise<Seen> {
   const topic = (place: number) => ({
-    ...{ name: `t${place}`, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] },
+    name: `t${place}`,
+    numPartitions: 1,
+    replicationFactor: 1,
+    assignments: [],
+    configs: [],
     ...more,
   })
   const topics = Array.from({ length: times }, (_, place) => topic(place))
@@ -166,8 +170,12 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
     errorIn(await (await testBroker()).ask(apis.saslHandshake, 1, { mechanism: 'PLAIN' })),
   SECURITY_DISABLED: async () => {
     const request = {
-      ...{ resourceTypeFilter: 1, resourceNameFilter: null, principalFilter: null, hostFilter: null },
-      ...{ operation: 1, permissionType: 1 },
+      resourceTypeFilter: 1,
+      resourceNameFilter: null,
+      principalFilter: null,
+      hostFilter: null,
+      operation: 1,
+      permissionType: 1,
     }
     return errorIn(await (await testBroker()).ask(apis.describeAcls, 3, request))
   },
@@ -216,7 +224,8 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
   INVALID_REPLICATION_FACTOR: async () => created(await testBroker(), { replicationFactor: 2 }),
   INVALID_REPLICA_ASSIGNMENT: async () =>
     created(await testBroker(), {
-      ...{ numPartitions: -1, replicationFactor: -1 },
+      numPartitions: -1,
+      replicationFactor: -1,
       assignments: [{ partitionIndex: 5, brokerIds: [1] }],
     }),
   INVALID_CONFIG: async () => created(await testBroker(), { configs: [{ name: 'retention.ms', value: 'soon' }] }),
@@ -416,8 +425,11 @@ const provocations: Partial<Record<KafkaErrorName, () => Promise<Seen>>> = {
     await node.ask(apis.metadata, 9, { topics: [{ name: 't' }] })
     const topics = [{ name: 't', partitionIndexes: [0] }]
     const markers = [5, 4].map(coordinatorEpoch => ({
-      ...{ producerId: 1, producerEpoch: 0, transactionResult: false },
-      ...{ coordinatorEpoch, topics },
+      producerId: 1,
+      producerEpoch: 0,
+      transactionResult: false,
+      coordinatorEpoch,
+      topics,
     }))
     for (const marker of markers.slice(0, 1)) await node.ask(apis.writeTxnMarkers, 1, { markers: [marker] })
     const answer = await node.ask(apis.writeTxnMarkers, 1, { markers: markers.slice(1) })

@@ -6,7 +6,7 @@
 import type { NewBatch, SegmentLimits } from './events.ts'
 import { type Chain, hasNoRemoteReplicas, isDue, type Progress, type StepContext, type Writer } from './state.ts'
 
-type View = Pick<StepContext, 'chain' | 'store'>
+type View = Pick<StepContext, 'chain' | 'storage'>
 
 export function uncommittedBytes(writer: Writer): number {
   const first = writer.entries[writer.committed]
@@ -45,13 +45,13 @@ export function mayAppend(view: View, writer: Writer, isShort: boolean, batch: B
  * A batch beyond the limits waits for commits. If no commit can come, this returns true, and the append itself accepts
  * or refuses the batch. A partition may always have one batch in flight.
  */
-function mayLeave({ chain, store }: View, writer: Writer, isShort: boolean, bytes: number): boolean {
+function mayLeave({ chain, storage }: View, writer: Writer, isShort: boolean, bytes: number): boolean {
   const own = uncommittedBytes(writer)
   if (own === 0) return true
   const { uncommittedBytes: all, stuckBytes, settings } = chain
   const fits = own + bytes <= settings.uncommittedBytesMax
   if (hasNoRemoteReplicas(writer)) return fits
-  const { stuckBytesMax } = store
+  const { stuckBytesMax } = storage
   const isSilent = isStuck(chain, writer)
   if (isSilent && isShort) return true
   const shared = isSilent ? stuckBytes : all - Math.max(stuckBytes, stuckBytesMax)
@@ -62,7 +62,7 @@ function mayLeave({ chain, store }: View, writer: Writer, isShort: boolean, byte
  * Whether the writer's buffer of waiting batches has space for another. Commits may take arbitrarily long, so the
  * buffers of all partitions also share one limit. A batch larger than that limit may wait if it is the only one.
  */
-export function mayHold({ chain, store }: View, writer: Writer, bytes: number): boolean {
+export function mayHold({ chain, storage }: View, writer: Writer, bytes: number): boolean {
   const { bufferBytesMax, bufferBatchesMax } = chain.settings
   if (writer.buffer.length >= bufferBatchesMax) return false
   const isWriting = writer.phase === 'writing'
@@ -71,7 +71,7 @@ export function mayHold({ chain, store }: View, writer: Writer, bytes: number): 
   if (isAlone && uncommittedBytes(writer) === 0) return true
   if (!isAlone && writer.bufferBytes + bytes > bufferBytesMax) return false
   // During a roll fewer bytes are in flight, so twice as many may be buffered.
-  const heldBytesMax = isWriting ? store.stuckBytesMax : 2 * store.stuckBytesMax
+  const heldBytesMax = isWriting ? storage.stuckBytesMax : 2 * storage.stuckBytesMax
   return chain.heldBytes + bytes <= Math.max(heldBytesMax, bytes)
 }
 

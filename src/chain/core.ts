@@ -6,9 +6,9 @@
  * The driver's contract:
  *
  * - Disk writes are numbered 1, 2, 3 … and become durable in that order; `durable` reports the latest. They are visible
- *   in the segment store before the next step.
+ *   in the segment storage before the next step.
  * - Messages may be lost, duplicated, delayed and reordered. The connection identifies their sender.
- * - When the segment store has read data for which it returned `later`, the driver sends `loaded`.
+ * - When the segment storage has read data for which it returned `later`, the driver sends `loaded`.
  * - Ticks carry a monotonic clock, and all waits are measured in ticks. One tick counts for at most `tickMsMax`, so a
  *   node that stalled does not mistake its stall for silence of the other nodes.
  * - After a `halt` the core emits no more effects.
@@ -21,18 +21,6 @@ import { onProducers, onRead, onSummary } from './local-replicas.ts'
 import type { ChainMessage, Peer } from './messages.ts'
 import { publish } from './publication.ts'
 import { forgetIfOld, onFirstLease, onRecord, sealLoaded } from './record.ts'
-import {
-  onFenceReply,
-  onRecover,
-  onRecovererFenced,
-  onRecoveryAck,
-  onRecoveryOutcome,
-  onSummaryReply,
-  onTailRead,
-  onTargetUnfit,
-  resumeRecovery,
-  watchRecovery,
-} from './recoverer.ts'
 import { dropReplica, onDropped, onRemovalOutcome, watchRemoval } from './removal.ts'
 import { onCopied, onCopyRead, onRepair, onRepairOutcome, onSealDurable, resumeRepair, watchRepair } from './repair.ts'
 import {
@@ -59,6 +47,18 @@ import {
 } from './roll.ts'
 import { paceIdleRolls } from './roll-requests.ts'
 import { partitionKey } from './segment.ts'
+import {
+  onFenceReply,
+  onRecover,
+  onRecovererFenced,
+  onRecoveryAck,
+  onRecoveryOutcome,
+  onSummaryReply,
+  onTailRead,
+  onTargetUnfit,
+  resumeRecovery,
+  watchRecovery,
+} from './segment-recovery.ts'
 import { probe, pump } from './sending.ts'
 import { type ChainSettings, defaultChainSettings } from './settings.ts'
 import { isSound } from './soundness.ts'
@@ -71,8 +71,18 @@ import {
   type StepContext,
   type Writer,
 } from './state.ts'
-import type { SegmentStore } from './store.ts'
-import { loseReplica, onAck, onGap, onJournaled, onProduce, onUnfit, resumeProduces, revive, settle } from './writer.ts'
+import type { SegmentStorage } from './storage.ts'
+import {
+  loseReplica,
+  onAck,
+  onGap,
+  onProduce,
+  onStoredInDisklessJournal,
+  onUnfit,
+  resumeProduces,
+  revive,
+  settle,
+} from './writer.ts'
 
 export {
   advancesByTicks,
@@ -202,9 +212,9 @@ function restoredReplica(restored: RestoredSegment): LocalSegment {
 }
 
 /** Advances the state by one event. The effects are to be performed in order. */
-export function step(chain: Chain, event: ChainEvent, store: SegmentStore): ChainEffect[] {
+export function step(chain: Chain, event: ChainEvent, storage: SegmentStorage): ChainEffect[] {
   if (chain.halted !== null) return []
-  const context: StepContext = { chain, store, effects: [], own: [] }
+  const context: StepContext = { chain, storage, effects: [], own: [] }
   onEvent(context, event)
   // Process the messages that this node sent to itself. The list can grow during the loop.
   for (let i = 0; i < context.own.length && chain.halted === null; i++) onMessage(context, chain.self, context.own[i]!)
@@ -227,7 +237,7 @@ function onEvent(context: StepContext, event: ChainEvent): void {
       onWrittenEarly(context, event.segment, event.end, event.isSynced ?? false)
       break
     case 'journaled':
-      onJournaled(context, event.segment, event.end)
+      onStoredInDisklessJournal(context, event.segment, event.end)
       resumeRollOf(context, event.segment)
       break
     case 'loaded':
@@ -362,7 +372,7 @@ function resumeRollOf(context: StepContext, segment: SegmentId): void {
   if (writer !== undefined) resumeRoll(context, writer)
 }
 
-/** Resumes all work that was waiting for the store to load data of the segment. */
+/** Resumes all work that was waiting for the storage to load data of the segment. */
 function onLoaded(context: StepContext, segment: SegmentId): void {
   const { chain } = context
   const ready = chain.postponed.filter(({ message }) => message.segment === segment)

@@ -1,6 +1,6 @@
 /**
  * The inputs (events) and outputs (effects) of the state machine (core) that replicates segments. `step(chain, event,
- * store)` depends only on its arguments; time, randomness, the disk, the metadata and the peers are all outside the
+ * storage)` depends only on its arguments; time, randomness, the disk, the metadata and the peers are all outside the
  * core.
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
@@ -66,7 +66,7 @@ export type ChainEvent =
    * The event is cumulative.
    */
   | { readonly type: 'journaled'; readonly segment: SegmentId; readonly end: Offset }
-  /** The segment store has finished a disk read for which it had returned `later`. */
+  /** The segment storage has finished a disk read for which it had returned `later`. */
   | { readonly type: 'loaded'; readonly segment: SegmentId }
   /**
    * Compaction has written a complete replica of a new segment to disk, without going through this state machine. The
@@ -207,7 +207,7 @@ export type ChainCommand =
 
 /**
  * An entry that the replication state machine writes to the node's journal, in order. It is visible in the segment
- * store immediately, and durable once a `durable` event covers it.
+ * storage immediately, and durable once a `durable` event covers it.
  */
 export type ChainRecord =
   /**
@@ -307,7 +307,7 @@ export interface RestoredSegment {
   readonly isRelaxed?: boolean
   /**
    * The producer state at the base of an unsealed replica. Null if unknown, and for sealed replicas, whose state is
-   * read from the store.
+   * read from the storage.
    */
   readonly producersAtBase: readonly ProducerState[] | null
   /**

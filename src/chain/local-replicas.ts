@@ -6,10 +6,10 @@
 import type { Offset } from '../base/ids.ts'
 import { noteBatch, type ProducerState, putProducer } from '../log/producers/producers.ts'
 import type { Batch, MessageOf, Peer } from './messages.ts'
-import { isSealedInEarlierGeneration, noteCommit, stateOf, tableOf } from './replica.ts'
+import { byProducerId, isSealedInEarlierGeneration, noteCommit, stateOf } from './replica.ts'
 import { hasChecksum, mayLackCommitted, type Segment } from './segment.ts'
 import { type LocalSegment, postpone, type StepContext, send, write } from './state.ts'
-import { type Later, later } from './store.ts'
+import { type Later, later } from './storage.ts'
 
 /** Seals the replica if its checksum matches the segment's metadata, and marks it as damaged otherwise. */
 export function verifyAndSeal(
@@ -38,22 +38,22 @@ export function verifyAndSeal(
   return 'sealed'
 }
 
-function checksumAt({ store }: StepContext, { id, base, proposed }: LocalSegment, end: Offset) {
+function checksumAt({ storage }: StepContext, { id, base, proposed }: LocalSegment, end: Offset) {
   if (end === base) return { checksum: 0 }
-  return proposed?.end === end ? proposed : store.summary(id, end)
+  return proposed?.end === end ? proposed : storage.summary(id, end)
 }
 
 /**
  * Call before a replica is truncated to its segment's end, or dropped. Records beyond that end were never acknowledged,
  * unless the replica knows that they were committed, or the end was set without it.
  */
-export function noteDiscarded({ chain, store }: StepContext, local: LocalSegment, segment: Segment): void {
+export function noteDiscarded({ chain, storage }: StepContext, local: LocalSegment, segment: Segment): void {
   const end = segment.end as Offset
   if (local.end <= end) return
   const { record } = stateOf(chain, local.partition)
   const isUnsure = record !== null && mayLackCommitted(record, segment)
   const to = isUnsure ? local.end : (local.sealedEnd ?? (Math.min(local.commit, local.end) as Offset))
-  if (to > end) store.noteDiscarded?.(local.partition, end, to)
+  if (to > end) storage.noteDiscarded?.(local.partition, end, to)
 }
 
 export function truncate(context: StepContext, local: LocalSegment, end: Offset): void {
@@ -83,21 +83,21 @@ export function producersAfter(
   nowMs: number,
 ): readonly ProducerState[] | null {
   if (atBase === null) return null
-  const table = tableOf(atBase)
-  for (const batch of batches) noteBatch(table, batch, batch.base, batch.end, nowMs, batch.transaction ?? null)
-  return [...table.values()]
+  const states = byProducerId(atBase)
+  for (const batch of batches) noteBatch(states, batch, batch.base, batch.end, nowMs, batch.transaction ?? null)
+  return [...states.values()]
 }
 
 /** Returns the producer state at the end of a sealed replica, or null if this node does not have it. */
 export function producersAtEnd(
-  { chain, store }: StepContext,
+  { chain, storage }: StepContext,
   local: LocalSegment,
 ): readonly ProducerState[] | null | Later {
   if (local.sealedEnd === null) return null
   if (local.producers === null) {
-    const producers = store.producersAtEnd(local.id, local.sealedEnd, chain.wallMs)
+    const producers = storage.producersAtEnd(local.id, local.sealedEnd, chain.wallMs)
     if (producers === null || producers === later) return producers
-    local.producers = tableOf(producers)
+    local.producers = byProducerId(producers)
   }
   return [...local.producers.values()]
 }
@@ -122,7 +122,7 @@ export function onRead(context: StepContext, asker: Peer, message: MessageOf<'re
   const { segment, epoch, from, bytesMax } = message
   const local = context.chain.segments.get(segment)
   const end = local === undefined ? null : givableEnd(context, local, epoch)
-  // Get the producer state before the batches. The store keeps a result from disk only until it is returned once, so
+  // Get the producer state before the batches. The storage keeps a result from disk only until it is returned once, so
   // the first of the two must be loaded again if the second is not ready. The producer state is the cheaper one to
   // reload.
   const producers = end !== null && from === local?.base ? producersAtBase(context, local) : null
@@ -132,7 +132,7 @@ export function onRead(context: StepContext, asker: Peer, message: MessageOf<'re
   }
   let batches: readonly Batch[] = []
   if (local !== undefined && end !== null && from >= local.base && from < end) {
-    const read = context.store.read(segment, from, Math.min(bytesMax, context.chain.settings.appendBytesMax))
+    const read = context.storage.read(segment, from, Math.min(bytesMax, context.chain.settings.appendBytesMax))
     if (read === later) {
       postpone(context, asker, message)
       return
@@ -142,9 +142,9 @@ export function onRead(context: StepContext, asker: Peer, message: MessageOf<'re
   send(context, asker.nodeId, 'data', { type: 'readReply', segment, epoch, from, batches, producers })
 }
 
-function producersAtBase({ store }: StepContext, local: LocalSegment): readonly ProducerState[] | null | Later {
+function producersAtBase({ storage }: StepContext, local: LocalSegment): readonly ProducerState[] | null | Later {
   if (local.producersAtBase !== null || local.sealedEnd === null) return local.producersAtBase
-  return store.producersAtBase(local.id)
+  return storage.producersAtBase(local.id)
 }
 
 function givableEnd({ chain }: StepContext, local: LocalSegment, epoch: number | null): Offset | null {
@@ -158,7 +158,7 @@ export function onSummary(context: StepContext, asker: Peer, message: MessageOf<
   const local = context.chain.segments.get(segment)
   const held = local === undefined ? null : givableEnd(context, local, epoch)
   if (held === null || end > held) return
-  const facts = context.store.summary(segment, end)
+  const facts = context.storage.summary(segment, end)
   if (facts === later) postpone(context, asker, message)
   else if (facts !== null)
     send(context, asker.nodeId, 'control', { type: 'summaryReply', segment, epoch, end, ...facts })

@@ -3,7 +3,7 @@
  * in their stored form, and the decoder reads their offsets and producer fields from the batch headers.
  */
 import type { Offset, SegmentId } from '../base/ids.ts'
-import { originFields, producerTable } from '../log/producers/producer-table.ts'
+import { originFields, producerSchema } from '../log/producers/producer-schema.ts'
 import type { ProducerState } from '../log/producers/producers.ts'
 import { betweenNodes, enumIndexOf, enumValueAt, type Kinds, kind, PeerMessageUnionCodec } from '../wire/kinds.ts'
 import {
@@ -28,7 +28,7 @@ const segmentId = int64 as Type<SegmentId>
 const offset = int64 as Type<Offset>
 const partitionId = struct({ topicId: uuid, index: int32 })
 
-const producers = nullableArray(producerTable as Type<ProducerState>)
+const producers = nullableArray(producerSchema as Type<ProducerState>)
 
 /** The origins of a message's batches, each with the batch's index in the message. */
 const origins = tagged(1, 0, array(struct({ index: int32, ...originFields })))
@@ -67,7 +67,11 @@ const kinds: Kinds<ChainMessage> = {
     message({
       ...named('ChainAppend'),
       body: {
-        ...{ partition: partitionId, ...ofSegment, segmentBase: offset, commit: offset, producers },
+        partition: partitionId,
+        ...ofSegment,
+        segmentBase: offset,
+        commit: offset,
+        producers,
         mayWait: tagged(0, 0, bool, false),
         origins,
       },
@@ -111,7 +115,10 @@ const kinds: Kinds<ChainMessage> = {
     message({
       ...named('ChainRecoveryAppend'),
       body: {
-        ...{ partition: partitionId, ...ofSegment, segmentBase: offset, producers },
+        partition: partitionId,
+        ...ofSegment,
+        segmentBase: offset,
+        producers,
         commit: tagged(0, 0, offset, 0 as Offset),
         origins,
       },

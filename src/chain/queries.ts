@@ -4,7 +4,7 @@
  * `forgetProducers`.
  */
 import type { NodeId, Offset, SegmentId } from '../base/ids.ts'
-import { expireProducers, type ProducerState, type ProducerTable, unexpired } from '../log/producers/producers.ts'
+import { expireProducers, type ProducerState, type ProducerStates, unexpired } from '../log/producers/producers.ts'
 import { readableEnd } from './replica.ts'
 import { isReplica, type PartitionId, partitionKey, segmentAt, unsealed, uploadedEnd } from './segment.ts'
 import { type Chain, hasNoRemoteReplicas, type LocalSegment, type PartitionState } from './state.ts'
@@ -125,7 +125,7 @@ export function logEnd(chain: Chain, partition: PartitionId): Offset {
 }
 
 /**
- * Returns the commit offset of a segment that this node writes, or null for any other. The store must keep everything
+ * Returns the commit offset of a segment that this node writes, or null for any other. The storage must keep everything
  * after that offset in memory.
  */
 export function commitAsWriter(chain: Chain, segment: SegmentId): Offset | null {
@@ -146,7 +146,7 @@ export function asksForProducers(chain: Chain, partition: PartitionId): boolean 
 }
 
 /** Returns null if this node has no replica of the newest segment, or does not know its producer state. */
-function newestProducers(chain: Chain, partition: PartitionId): ProducerTable | null {
+function newestProducers(chain: Chain, partition: PartitionId): ProducerStates | null {
   const state = chain.partitions.get(partitionKey(partition))
   const newest = state?.writing ?? state?.record?.chain.at(-1)?.id
   return newest === undefined ? null : (chain.segments.get(newest)?.producers ?? null)

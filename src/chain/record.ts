@@ -7,7 +7,6 @@
 import type { Offset, SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers/producers.ts'
 import { noteDiscarded, producersAtEnd, verifyAndSeal } from './local-replicas.ts'
-import { noteRecovered } from './recoverer.ts'
 import { dropReplica, dropSurplus, evictCaches, noteRemovals } from './removal.ts'
 import { fitRepair } from './repair.ts'
 import { learnEpoch, markRelaxed, noteCommit, segmentRecord, stateOf } from './replica.ts'
@@ -29,8 +28,9 @@ import {
   type Segment,
   unsealed,
 } from './segment.ts'
+import { noteRecovered } from './segment-recovery.ts'
 import { type Chain, halt, type LocalSegment, type PartitionState, type StepContext, send } from './state.ts'
-import { later } from './store.ts'
+import { later } from './storage.ts'
 import { highWatermarkOf } from './watermark.ts'
 import { isFrozen } from './writer.ts'
 
@@ -313,7 +313,7 @@ function sealLocal(context: StepContext, local: LocalSegment, segment: Segment):
 const knowsOtherEnd = ({ sealedEnd, commit }: LocalSegment, end: Offset) =>
   sealedEnd === null ? commit > end : sealedEnd !== end
 
-/** Retries the seal of a replica once the store has loaded the data needed to verify it. */
+/** Retries the seal of a replica once the storage has loaded the data needed to verify it. */
 export function sealLoaded(context: StepContext, id: SegmentId): void {
   const local = context.chain.segments.get(id)
   const segment = local && segmentRecord(context.chain, local.partition, id)
@@ -321,7 +321,9 @@ export function sealLoaded(context: StepContext, id: SegmentId): void {
   sealLocal(context, local, segment)
 }
 
-/** Frees a replica's producer state. The state at its base can be read back from the store once the seal is durable. */
+/**
+ * Frees a replica's producer state. The state at its base can be read back from the storage once the seal is durable.
+ */
 function forgetProducers(local: LocalSegment): void {
   local.producers = null
   local.undo.length = 0
@@ -393,7 +395,9 @@ function endEarlierGeneration(context: StepContext, record: Partition): void {
  * writer may have asked before this node applied the seal, and would not ask again for seconds.
  */
 function passProducersOn(context: StepContext, segment: SegmentId, record: Partition): void {
-  const [open, before, local] = [unsealed(record), record.chain.at(-2), context.chain.segments.get(segment)]
+  const open = unsealed(record)
+  const before = record.chain.at(-2)
+  const local = context.chain.segments.get(segment)
   if (open === null || before?.id !== segment || !isDiskless(before) || local?.sealedEnd == null) return
   const producers = producersAtEnd(context, local)
   if (producers === null || producers === later) return

@@ -62,7 +62,7 @@ export function evictCaches(context: StepContext, state: PartitionState, record:
     const local = chain.segments.get(id) as LocalSegment
     const segment = segmentRecord(chain, state.id, id)
     if (segment?.state !== 'sealed' || ((segment.complete ?? []).length === 0 && !needsNoReplica(segment))) continue
-    const isSound = local.standing === 'clean' && context.store.checks?.isAvoided(id) !== true
+    const isSound = local.standing === 'clean' && context.storage.checks?.isAvoided(id) !== true
     const isRecent = segment === record.chain.at(-2) && state.writing !== null && isSound
     if (!isRecent || chain.full.includes(chain.self.nodeId)) dropReplica(context, local)
   }

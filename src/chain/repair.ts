@@ -4,9 +4,9 @@
  * checksum against the metadata, seals the replica, and only then proposes `addReplica`.
  *
  * Repairs pause between pieces while the node lacks little, and take what the disk gives when it is far behind. They
- * share the store's `repairBytesMax` evenly, so that none waits for another, which an operator may have throttled.
+ * share the storage's `repairBytesMax` evenly, so that none waits for another, which an operator may have throttled.
  *
- * Other replicas are not touched, so a repair never reduces their number. A store that verifies its replicas
+ * Other replicas are not touched, so a repair never reduces their number. A storage that verifies its replicas
  * (`ReplicaChecks`) decides when a damaged one may be dropped, and when a sealed one may be counted as complete.
  */
 
@@ -29,11 +29,11 @@ import {
   type StepContext,
   send,
 } from './state.ts'
-import { later } from './store.ts'
+import { later } from './storage.ts'
 
 /** The backlog of a node's repairs, as time at `repairBytesPerSecond`, between which their pauses shrink to nothing. */
 const backlogMs = { keepsUp: 250, behind: 1000 }
-/** While the store's flusher is behind, all repairs together get this share of `repairBytesPerSecond`. */
+/** While the storage's flusher is behind, all repairs together get this share of `repairBytesPerSecond`. */
 const rateShareBehindFlusher = 1 / 4
 /** Smaller pieces would cost more in messages than they save in waiting. */
 const pieceBytesMin = 64 << 10
@@ -119,7 +119,7 @@ export function fitRepair(context: StepContext, state: PartitionState, segment: 
   if (segment.state !== 'sealed' || !chain.isCurrent || !isCountedOn(chain, segment) || isHeld(chain, segment)) return
   const local = chain.segments.get(segment.id)
   const isLacking = local === undefined || local.standing === 'damaged' || local.end < segment.end!
-  if (isLacking) context.store.checks?.lacks(state.id, segment.id)
+  if (isLacking) context.storage.checks?.lacks(state.id, segment.id)
   const sources = (segment.complete ?? []).filter(nodeId => nodeId !== chain.self.nodeId)
   if (sources.length > 0) onRepair(context, { type: 'repair', partition: state.id, segment: segment.id, sources })
 }
@@ -146,10 +146,10 @@ function goOn(context: StepContext, repair: Repair, segment: Segment): void {
  * Whether the local replica is damaged and must not be replaced yet. If its files have been rebuilt meanwhile, marks
  * the replica as clean.
  */
-function keepsDamaged({ chain, store }: StepContext, { id }: Segment): boolean {
+function keepsDamaged({ chain, storage }: StepContext, { id }: Segment): boolean {
   const local = chain.segments.get(id)
   if (local?.standing !== 'damaged') return false
-  const verdict = store.checks?.whatOfDamaged(id)
+  const verdict = storage.checks?.whatOfDamaged(id)
   if (verdict === 'rebuilt') {
     local.standing = 'clean'
     local.found = null
@@ -159,7 +159,7 @@ function keepsDamaged({ chain, store }: StepContext, { id }: Segment): boolean {
 
 /** Proposes the checksum of a segment whose metadata lacks one. This node has one of its complete replicas. */
 function tellChecksum(context: StepContext, repair: Repair, { id, end }: Segment): void {
-  const facts = context.store.summary(id, end as Offset)
+  const facts = context.storage.summary(id, end as Offset)
   if (facts === later || repair.proposal !== null) return
   const { partition } = repair
   if (facts === null) context.chain.repairs.delete(id)
@@ -199,16 +199,16 @@ function newReplica(
 }
 
 /**
- * Requests the next batches of the segment from a source replica. If the local store has no capacity for them, nothing
- * is requested, and the next tick checks again.
+ * Requests the next batches of the segment from a source replica. If the local storage has no capacity for them,
+ * nothing is requested, and the next tick checks again.
  */
 function readNext(context: StepContext, repair: Repair, from: Offset): void {
-  const { chain, store } = context
+  const { chain, storage } = context
   const source = repair.sources[repair.source % Math.max(1, repair.sources.length)]
   if (source === undefined || repair.isReading || chain.pacedMs < repair.nextMs) return
-  const shareBytes = Math.max(pieceBytesMin, Math.floor((store.repairBytesMax ?? Infinity) / chain.repairs.size))
+  const shareBytes = Math.max(pieceBytesMin, Math.floor((storage.repairBytesMax ?? Infinity) / chain.repairs.size))
   const bytesMax = Math.min(shareBytes, chain.settings.appendBytesMax)
-  if (yieldsToStore(context, repair, shareBytes) || !store.hasRoom(repair.partition, bytesMax)) return
+  if (yieldsToStore(context, repair, shareBytes) || !storage.hasRoom(repair.partition, bytesMax)) return
   repair.isReading = true
   repair.askedMs = chain.pacedMs
   send(context, source, 'data', { type: 'read', segment: repair.segment, epoch: null, from, bytesMax })
@@ -218,10 +218,10 @@ function readNext(context: StepContext, repair: Repair, from: Offset): void {
  * A copy passes through the journal and the log cache, which producers need. So it waits while half of its share is not
  * synced yet, and while the flusher is behind. The second wait is limited, because producers may keep the flusher behind.
  */
-function yieldsToStore({ chain, store }: StepContext, repair: Repair, shareBytes: number): boolean {
+function yieldsToStore({ chain, storage }: StepContext, repair: Repair, shareBytes: number): boolean {
   if (2 * repair.unsyncedBytes >= shareBytes) return true
   const waitMs = msFor(chain, repair.pieceBytes * chain.repairs.size) / rateShareBehindFlusher
-  return !isDue(chain, repair.askedMs, waitMs) && store.isFlusherBehind === true
+  return !isDue(chain, repair.askedMs, waitMs) && storage.isFlusherBehind === true
 }
 
 export function onCopyRead(context: StepContext, message: MessageOf<'readReply'>): void {
@@ -240,7 +240,7 @@ export function onCopyRead(context: StepContext, message: MessageOf<'readReply'>
   }
   const bytes = batches.reduce((sum, batch) => sum + batch.bytes, 0)
   // Check the capacity again: a batch may be larger than requested, and other writes may have used the space meanwhile.
-  if (!context.store.hasRoom(repair.partition, bytes)) {
+  if (!context.storage.hasRoom(repair.partition, bytes)) {
     repair.nextMs = chain.pacedMs + chain.settings.resendMs
     return
   }
@@ -287,7 +287,7 @@ function finishCopy(context: StepContext, repair: Repair, local: LocalSegment, s
   if (verifyAndSeal(context, local, segment) === 'damaged') askAnother(context, repair)
 }
 
-/** Resumes a repair once the store has loaded the data needed to verify the replica. */
+/** Resumes a repair once the storage has loaded the data needed to verify the replica. */
 export function resumeRepair(context: StepContext, id: SegmentId): void {
   const repair = context.chain.repairs.get(id)
   const segment = repair && segmentRecord(context.chain, repair.partition, id)
@@ -305,8 +305,8 @@ function tell(context: StepContext, repair: Repair): void {
   const { partition, segment } = repair
   const local = context.chain.segments.get(segment)
   const wasSealedAtStart = local?.openedBy === 0 && local.atStart === null
-  // The store's integrity checks do not yet allow this replica to count as complete. The next tick tries again.
-  if (context.store.checks?.mayCount(segment, wasSealedAtStart) === false) return
+  // The storage's integrity checks do not yet allow this replica to count as complete. The next tick tries again.
+  if (context.storage.checks?.mayCount(segment, wasSealedAtStart) === false) return
   repair.proposal = propose(context, { do: 'addReplica', partition, segment, replica: context.chain.self })
 }
 
@@ -341,7 +341,7 @@ export function watchRepair(context: StepContext, repair: Repair): void {
     return
   }
   // A new replica counts only once it is flushed, so the flusher's pauses would be the repair's.
-  if (repair.isBehind) context.store.hurryFlush?.(repair.partition)
+  if (repair.isBehind) context.storage.hurryFlush?.(repair.partition)
   const { resendMs } = chain.settings
   if (repair.isReading && isDue(chain, repair.askedMs, resendMs)) askAnother(context, repair)
   goOn(context, repair, segment)

@@ -29,7 +29,7 @@ import {
   send,
   write,
 } from './state.ts'
-import { later } from './store.ts'
+import { later } from './storage.ts'
 
 // ── opening
 
@@ -69,7 +69,7 @@ export function openLocal(
     found: null,
     openedBy,
     producersAtBase: producers,
-    producers: producers === null ? null : tableOf(producers),
+    producers: producers === null ? null : byProducerId(producers),
     undo: [],
     writer: null,
     recoverer: null,
@@ -84,7 +84,7 @@ export function openLocal(
   return local
 }
 
-export const tableOf = (producers: readonly ProducerState[]) =>
+export const byProducerId = (producers: readonly ProducerState[]) =>
   new Map(producers.map(state => [state.producerId, state]))
 
 export function stateOf(chain: Chain, partition: PartitionId): PartitionState {
@@ -182,18 +182,18 @@ export function onAppend(context: StepContext, from: Peer, message: MessageOf<'a
 }
 
 /**
- * Returns the batches of an append to process: all of them, or only those that the replica already has if the store
+ * Returns the batches of an append to process: all of them, or only those that the replica already has if the storage
  * lacks capacity. The writer resends the others, and eventually continues without this replica. Known batches are still
  * acknowledged: they stay in memory until committed, which needs that acknowledgement.
  */
-function batchesThatFit({ store }: StepContext, local: LocalSegment, batches: readonly Batch[]): readonly Batch[] {
+function batchesThatFit({ storage }: StepContext, local: LocalSegment, batches: readonly Batch[]): readonly Batch[] {
   let heldCount = 0
   let newBytes = 0
   for (const { base, bytes } of batches) {
     if (base < local.end) heldCount++
     else newBytes += bytes
   }
-  const isTaken = newBytes === 0 || store.hasRoom(local.partition, newBytes)
+  const isTaken = newBytes === 0 || storage.hasRoom(local.partition, newBytes)
   return isTaken ? batches : batches.slice(0, heldCount)
 }
 
@@ -256,15 +256,15 @@ export function learnProducers(
 ): void {
   if (producers === null || local.producersAtBase !== null) return
   local.producersAtBase = producers
-  if (local.end === local.base) local.producers = tableOf(producers)
+  if (local.end === local.base) local.producers = byProducerId(producers)
   const { partition, id, base, epoch } = local
   write(context, { kind: 'open', partition, segment: id, base, epoch, producers })
 }
 
 /**
  * The result of `takeBatches`. With `rest`, `rest[0]` duplicates a stored batch, which must first be loaded from disk
- * for comparison. The batches before it are done, and must not be compared again because the store returns each loaded
- * result only once.
+ * for comparison. The batches before it are done, and must not be compared again because the storage returns each
+ * loaded result only once.
  */
 type TakeBatchesResult = 'written' | 'held' | 'gap' | 'different' | { readonly rest: readonly Batch[] }
 
@@ -312,15 +312,15 @@ export function takeBatch(
 }
 
 function hasSameBatch(context: StepContext, local: LocalSegment, batch: Batch): boolean | typeof later {
-  const read = findBatchWrittenInStep(context, local, batch.base) ?? context.store.read(local.id, batch.base, 1)
+  const read = findBatchWrittenInStep(context, local, batch.base) ?? context.storage.read(local.id, batch.base, 1)
   if (read === later) return later
   const held = read[0]
   return batch.end <= local.end && held?.base === batch.base && held.end === batch.end && held.crc === batch.crc
 }
 
 /**
- * Finds a batch whose write was emitted earlier in this step of the state machine, and so is not in the store yet. One
- * step can process several messages.
+ * Finds a batch whose write was emitted earlier in this step of the state machine, and so is not in the storage yet.
+ * One step can process several messages.
  */
 function findBatchWrittenInStep({ effects }: StepContext, { id }: LocalSegment, base: Offset): readonly Batch[] | null {
   for (const effect of effects) {

@@ -11,8 +11,7 @@
 import type { SegmentId } from '../base/ids.ts'
 import type { ProducerState } from '../log/producers/producers.ts'
 import { producersAtEnd } from './local-replicas.ts'
-import { onRecover } from './recoverer.ts'
-import { learnEpoch, learnProducers, noteCommit, tableOf } from './replica.ts'
+import { byProducerId, learnEpoch, learnProducers, noteCommit } from './replica.ts'
 import { addWriter, askProducers, startWriting } from './roll.ts'
 import {
   isDiskless,
@@ -27,8 +26,9 @@ import {
   unsealed,
   writesToCache,
 } from './segment.ts'
+import { onRecover } from './segment-recovery.ts'
 import type { Chain, LocalSegment, PartitionState, StepContext } from './state.ts'
-import { later } from './store.ts'
+import { later } from './storage.ts'
 
 /**
  * Whether the writer may act only while it has a lease. That applies to a sole replica with `uncleanSeal`: the segment
@@ -84,7 +84,7 @@ export function resumeWriting(context: StepContext, state: PartitionState, recor
     return
   }
   const producers = producersHeld(context, record, open, local)
-  // With `later`, `resumeLoaded` tries again once the store has loaded the producer state.
+  // With `later`, `resumeLoaded` tries again once the storage has loaded the producer state.
   if (producers !== later) goOn(context, state, record, open, local, producers)
 }
 
@@ -110,7 +110,7 @@ function goOn(
     return
   }
   if (local.end === local.base) learnProducers(context, local, producers)
-  local.producers = tableOf(producers)
+  local.producers = byProducerId(producers)
   startWriting(context, writer)
 }
 
@@ -125,7 +125,7 @@ function producersHeld(
   { id, base, end, atStart, producersAtBase }: LocalSegment,
 ): readonly ProducerState[] | null | typeof later {
   if (end === base) return producersAtBase ?? producersBefore(context, record, open)
-  return atStart?.producers ?? context.store.producersAtEnd(id, end, context.chain.wallMs) ?? []
+  return atStart?.producers ?? context.storage.producersAtEnd(id, end, context.chain.wallMs) ?? []
 }
 
 /**
@@ -144,7 +144,9 @@ export function producersBefore(
   if (known !== null && known !== later) return known
   // The producer state is lost if retention deleted the previous segment. If no replica is left, only tiered storage
   // can still have it.
-  return before.state === 'deleting' || (isReleased(before) && context.store.producersInStore === undefined) ? [] : null
+  return before.state === 'deleting' || (isReleased(before) && context.storage.producersInStore === undefined)
+    ? []
+    : null
 }
 
 function recoverFirst(context: StepContext, { id: partition }: PartitionState, { id: segment }: Segment): void {
@@ -167,7 +169,7 @@ export function watchUnresumed(context: StepContext): void {
   }
 }
 
-/** Retries resuming a segment once the store has loaded its producer state. */
+/** Retries resuming a segment once the storage has loaded its producer state. */
 export function resumeLoaded(context: StepContext, segment: SegmentId): void {
   const local = context.chain.segments.get(segment)
   if (local?.atStart != null) resumeAgain(context, local.partition)

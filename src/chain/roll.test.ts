@@ -8,10 +8,10 @@ it("a segment is not rolled until the node's storage allows it to end", () => {
   world.apply({ do: 'create', config: { replicas: 1, minInsync: 1, flush: 'sync', uncleanSeal: false } })
   world.apply({ do: 'openFirst', version: 0, next: world.placement(1, [1]) })
   world.learn(1)
-  const { chain, store } = world.node(1)
+  const { chain, storage } = world.node(1)
   let mayEnd = false
-  const asked = store.asked.bind(store)
-  store.asked = writerCommit => ({ ...asked(writerCommit), mayEnd: () => mayEnd })
+  const asked = storage.asked.bind(storage)
+  storage.asked = writerCommit => ({ ...asked(writerCommit), mayEnd: () => mayEnd })
 
   const facts = { records: 1, bytes: 10, crc: 1, maxTimestamp: 0, payload: null }
   const batch = { ...facts, producerId: -1, producerEpoch: -1, baseSequence: -1 }

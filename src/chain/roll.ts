@@ -17,7 +17,6 @@ import { type ProducerState, withLoss } from '../log/producers/producers.ts'
 import { isCompleting, uncommittedBytes } from './backpressure.ts'
 import type { ChainCommand, ChainEvent, ProposalOutcome } from './events.ts'
 import type { Batch, MessageOf, Peer } from './messages.ts'
-import { onRecover } from './recoverer.ts'
 import { learnEpoch, learnProducers, openLocal, segmentRecord, stateOf } from './replica.ts'
 import { requestPlacement, rollWithoutLost } from './roll-requests.ts'
 import {
@@ -32,6 +31,7 @@ import {
   type Segment,
   writesToCache,
 } from './segment.ts'
+import { onRecover } from './segment-recovery.ts'
 import { probe, probeLost, sendCarried } from './sending.ts'
 import {
   type Chain,
@@ -49,7 +49,7 @@ import {
   send,
   type Writer,
 } from './state.ts'
-import { later, type SegmentFacts } from './store.ts'
+import { later, type SegmentFacts } from './storage.ts'
 import {
   appendBuffered,
   appendHere,
@@ -172,9 +172,9 @@ function sealAndOpen(context: StepContext, writer: Writer, roll: Roll, next: Pla
   // With `flush: relaxed`, a sole replica must be synced up to `end` before the seal. After a crash, no other node
   // could supply what it lost.
   if (hasNoRemoteReplicas(writer) && !writer.isCache && ownReplica(context.chain, writer).syncedEnd < end) return
-  // If the store cannot end the segment at this offset, do not propose the seal yet. The writer continues and can seal
-  // at a later offset.
-  if (!context.store.mayEnd(segment, end)) return
+  // If the storage cannot end the segment at this offset, do not propose the seal yet. The writer continues and can
+  // seal at a later offset.
+  if (!context.storage.mayEnd(segment, end)) return
   if (mayBeUnsynced(context.chain, writer, end)) {
     // Dirty replicas take no appends, so only a recovery can make a quorum of them complete again.
     const isStuck = writer.replicas.filter(({ state }) => state !== 'unfit').length < writer.ackQuorum
@@ -241,7 +241,7 @@ export function onReplicaSynced(context: StepContext, from: Peer, message: Messa
  */
 function factsOf(context: StepContext, writer: Writer, end: Offset): SegmentFacts | null {
   if (end === writer.base) return { bytes: 0, maxTimestamp: -1, checksum: 0 }
-  const facts = context.store.summary(writer.segment, end)
+  const facts = context.storage.summary(writer.segment, end)
   if (facts === later) return null
   if (facts === null) halt(context, `the writer's own copy of segment ${writer.segment} does not reach ${end}`)
   return facts
@@ -301,7 +301,7 @@ function carry(context: StepContext, writer: Writer): Carried | null {
   const batches: Batch[] = []
   let from = end
   while (from < writer.next) {
-    const read = context.store.read(writer.segment, from, context.chain.settings.appendBytesMax)
+    const read = context.storage.read(writer.segment, from, context.chain.settings.appendBytesMax)
     if (read === later || read[0]?.base !== from) {
       halt(context, `the writer's own copy of segment ${writer.segment} has no batch at ${from}`)
       return null
@@ -534,7 +534,7 @@ export function askProducers(context: StepContext, writer: Writer): void {
     // Retention may have deleted the previous segment meanwhile, or an operator may have given it up. Its producer
     // state is then lost.
     const isGone = before === undefined || isGivenUp(before)
-    const producers = isGone ? [] : context.store.producersInStore?.(writer.partition, before.id)
+    const producers = isGone ? [] : context.storage.producersInStore?.(writer.partition, before.id)
     if (producers === later) return
     learnProducers(context, ownReplica(chain, writer), producers ?? [])
     startWriting(context, writer)
@@ -564,7 +564,7 @@ export function onProducersReply(context: StepContext, { segment, end, producers
   if (writer?.phase !== 'starting' || writer.before !== segment || end !== writer.base) return
   // If the reply has no producer state, the other replicas may lack it too, so rebuild it from the segment's batches.
   // If the rebuild is not finished yet, its result is used when the retried request gets a reply.
-  const known = producers ?? context.store.producersRebuilt?.(writer.partition, segment) ?? null
+  const known = producers ?? context.storage.producersRebuilt?.(writer.partition, segment) ?? null
   if (known === null || known === later) return
   learnProducers(context, ownReplica(context.chain, writer), atBase(context, writer, known))
   startWriting(context, writer)

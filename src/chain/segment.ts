@@ -270,7 +270,7 @@ export const isDiskless = ({ journal }: Pick<Segment, 'journal'>): boolean => jo
  * Whether this is a diskless segment that is not fully uploaded, so that a node taking it over would have to read its
  * records from the journal in the object store.
  */
-export const isInJournal = (segment: Segment): boolean =>
+export const isInDisklessJournal = (segment: Segment): boolean =>
   isDiskless(segment) && segment.state !== 'deleting' && !isUploaded(segment) && !isGivenUp(segment)
 
 /** Whether compaction or a merge made the segment from others. A merge of one segment keeps its seal reason. */

@@ -14,7 +14,7 @@ import {
   send,
   type Writer,
 } from './state.ts'
-import { later } from './store.ts'
+import { later } from './storage.ts'
 
 export function sendBatch(context: StepContext, writer: Writer, local: LocalSegment, batch: Batch): void {
   const { chain } = context
@@ -28,7 +28,7 @@ export function sendBatch(context: StepContext, writer: Writer, local: LocalSegm
     if (progress.state !== 'live') continue
     if (progress.durableEnd === batch.base) progress.progressMs = chain.pacedMs
     // Skip a replica whose send window is full, or that has not been sent the previous batch. The batch is read back
-    // from the store when the window opens.
+    // from the storage when the window opens.
     if (progress.sentEnd !== batch.base || isWindowFull(chain, progress)) continue
     if (progress.hasAnswered) shared ??= appendMessage(writer, local, [batch], true)
     const message = progress.hasAnswered ? shared : null
@@ -107,12 +107,12 @@ function sendAppend(context: StepContext, writer: Writer, progress: Progress, me
 
 /** Sends the replica the batches that it has not been sent yet, as far as its window allows. */
 export function pump(context: StepContext, writer: Writer, progress: Progress): void {
-  const { chain, store } = context
+  const { chain, storage } = context
   if (progress.state !== 'live' || progress.nodeId === chain.self.nodeId) return
   const local = ownReplica(chain, writer)
   while (progress.sentEnd < writer.next && !isWindowFull(chain, progress)) {
-    const batches = store.read(writer.segment, progress.sentEnd, chain.settings.appendBytesMax)
-    // Batches appended in this step of the state machine are not in the store yet. They are sent at the next ack or
+    const batches = storage.read(writer.segment, progress.sentEnd, chain.settings.appendBytesMax)
+    // Batches appended in this step of the state machine are not in the storage yet. They are sent at the next ack or
     // tick.
     if (batches === later || batches.length === 0) return
     if (batches[0]!.base !== progress.sentEnd) {

@@ -6,7 +6,7 @@ export interface ChainSettings {
   /** Maximum size of one append or repair message. A single larger batch is still sent. */
   readonly appendBytesMax: number
   /**
-   * Maximum bytes sent to one replica and not yet acknowledged. Later batches wait, and are read back from the store
+   * Maximum bytes sent to one replica and not yet acknowledged. Later batches wait, and are read back from the storage
    * when the window opens.
    */
   readonly inflightBytesMax: number

@@ -4,12 +4,12 @@
  * repairer.
  */
 import type { DiskId, LeaderEpoch, NodeId, Offset, SegmentId } from '../base/ids.ts'
-import type { ProducerState, ProducerTable } from '../log/producers/producers.ts'
+import type { ProducerState, ProducerStates } from '../log/producers/producers.ts'
 import type { Acks, ChainCommand, ChainEffect, ChainRecord, NewBatch, ProduceError, RestoredSegment } from './events.ts'
 import type { Batch, ChainMessage, Peer, ReplicaCondition } from './messages.ts'
 import type { Partition, PartitionId, PartitionKey, Placement, Replica, SealReason } from './segment.ts'
 import type { ChainSettings } from './settings.ts'
-import type { SegmentStore } from './store.ts'
+import type { SegmentStorage } from './storage.ts'
 
 export interface Chain {
   readonly self: Peer
@@ -81,7 +81,7 @@ export interface Chain {
   readonly idleRolls: Map<SegmentId, number>
   /** The segments whose idle writers wait for a place in `idleRolls`, the longest wait first. */
   readonly waitingRolls: Set<SegmentId>
-  readonly recoveries: Map<SegmentId, Recovery>
+  readonly recoveries: Map<SegmentId, SegmentRecovery>
   readonly repairs: Map<SegmentId, Repair>
   readonly removals: Map<SegmentId, Removal>
   /** Segments that this node writes whose commit offset has not been sent to all replicas. */
@@ -93,7 +93,7 @@ export interface Chain {
    * resumes writing their partitions.
    */
   readonly unresumed: Map<SegmentId, PartitionId>
-  /** Messages whose processing waits for a disk read of the segment store. */
+  /** Messages whose processing waits for a disk read of the segment storage. */
   readonly postponed: Postponed[]
 }
 
@@ -211,12 +211,12 @@ export interface LocalSegment {
    */
   openedBy: number
   /**
-   * The producer state at `base`. Null if it is unknown, or if the replica is sealed and old, in which case the store
+   * The producer state at `base`. Null if it is unknown, or if the replica is sealed and old, in which case the storage
    * has it.
    */
   producersAtBase: readonly ProducerState[] | null
   /** The producer state at `end`. Null if it is unknown or no longer needed. */
-  producers: ProducerTable | null
+  producers: ProducerStates | null
   /** Undo log for the uncommitted changes to `producers`, oldest first. */
   readonly undo: ProducerUndo[]
   /** The node to which acks are sent. */
@@ -372,7 +372,7 @@ export interface Proposal {
   askedMs: number
 }
 
-export interface Recovery {
+export interface SegmentRecovery {
   readonly partition: PartitionId
   readonly segment: SegmentId
   readonly base: Offset
@@ -451,12 +451,12 @@ export interface Removal {
 }
 
 /**
- * The context of one step of the state machine: its state, the segment store that it reads and the effects that it
+ * The context of one step of the state machine: its state, the segment storage that it reads and the effects that it
  * produces.
  */
 export interface StepContext {
   readonly chain: Chain
-  readonly store: SegmentStore
+  readonly storage: SegmentStorage
   readonly effects: ChainEffect[]
   /** Messages from this node to itself, processed before the step ends. */
   readonly own: ChainMessage[]
@@ -483,9 +483,9 @@ export function send(context: StepContext, to: NodeId, channel: 'data' | 'contro
 const postponedMax = 64
 
 /**
- * Queues a message until the store has read the data that it needs from disk. The message is then processed again from
- * the start, like a duplicate. The caller must therefore first remove the batches that it has already compared with the
- * replica's.
+ * Queues a message until the storage has read the data that it needs from disk. The message is then processed again
+ * from the start, like a duplicate. The caller must therefore first remove the batches that it has already compared
+ * with the replica's.
  */
 export function postpone({ chain }: StepContext, from: Peer, message: Postponed['message']): void {
   if (chain.postponed.length >= postponedMax) chain.postponed.shift()

@@ -21,7 +21,7 @@ class Node {
     world.addNodes(3)
     world.apply({ do: 'create', config: { replicas: 3, minInsync: 2, flush: 'sync', uncleanSeal: false } })
     world.apply({ do: 'openFirst', version: 0, next: world.placement(1, [1, 2, 3]) })
-    world.node(1).store.stuckBytesMax = stuckBytesMax
+    world.node(1).storage.stuckBytesMax = stuckBytesMax
     world.onEffect = (_, effect) => {
       if (effect.do === 'answer') this.results[effect.token] = effect.result
       if (effect.do === 'write' && effect.record.kind === 'batch') this.#appended += 1

@@ -76,7 +76,7 @@ const isWritingUnbuffered = ({ phase, buffer }: Writer) => phase === 'writing' &
  * be committed.
  */
 export function mustWait(
-  view: Pick<StepContext, 'chain' | 'store'>,
+  view: Pick<StepContext, 'chain' | 'storage'>,
   partition: PartitionId,
   batch: BatchSize,
 ): boolean {
@@ -256,10 +256,10 @@ function append(context: StepContext, writer: Writer, { token, batch, acks }: Pr
  * allows such appends. They are limited because they stay in memory until the replicas return, however long that takes,
  * and other partitions need that memory too. One batch is always allowed.
  */
-function tryReserveStuckBytes({ chain, store }: StepContext, writer: Writer, bytes: number): boolean {
+function tryReserveStuckBytes({ chain, storage }: StepContext, writer: Writer, bytes: number): boolean {
   if (!isStuck(chain, writer)) return true
   const stuckBytes = chain.stuckBytes + bytes
-  if (chain.stuckBytes > 0 && stuckBytes > store.stuckBytesMax) return false
+  if (chain.stuckBytes > 0 && stuckBytes > storage.stuckBytesMax) return false
   chain.stuckBytes = stuckBytes
   return true
 }
@@ -362,7 +362,7 @@ export function onAck(context: StepContext, from: Peer, message: MessageOf<'ack'
   pump(context, writer, progress)
 }
 
-export function onJournaled(context: StepContext, segment: SegmentId, end: Offset): void {
+export function onStoredInDisklessJournal(context: StepContext, segment: SegmentId, end: Offset): void {
   const writer = context.chain.writers.get(segment)
   if (writer?.storedEnd == null || writer.phase === 'stopped' || end <= writer.storedEnd) return
   invariant(end <= writer.next, 'a journal has only what was appended')
@@ -533,7 +533,7 @@ export function loseReplica(context: StepContext, writer: Writer, progress: Prog
 }
 
 /**
- * Marks a lost replica as live again after it has responded. The batches that it missed are read from the store,
+ * Marks a lost replica as live again after it has responded. The batches that it missed are read from the storage,
  * however many there are.
  */
 export function revive(context: StepContext, writer: Writer, progress: Progress): void {

@@ -221,7 +221,9 @@ describe('for compatibility with releases that have no replica assignments,', ()
 })
 
 describe('the next segment of an assigned partition', () => {
-  let [a, b, c] = [0, 0, 0]
+  let a = 0
+  let b = 0
+  let c = 0
 
   beforeEach(() => {
     start(5, { replicas: 2, minInsync: 1 })

@@ -282,7 +282,8 @@ describe('the recovery of an open segment', () => {
   it('completes only with a quorum of replicas that have not restarted or changed their disk', () => {
     const m = opened()
     m.ok(m.fence())
-    const [two, three] = [m.replica(2), m.replica(3)]
+    const two = m.replica(2)
+    const three = m.replica(3)
     m.restart(2)
     assert.match(m.no(m.recovered(2, 7, [two, three], m.place(3, 4))), /^STALE: node 2 has started again/)
     m.wipe(3)

@@ -525,7 +525,8 @@ function removeSurplus(
   const { segment: id, nodeId } = change
   const removed = removeReplica(partition, { do: 'removeReplica', segment: id, nodeId }, context)
   if (!removed.ok) return removed
-  const [segment, rest] = [segmentOf(partition, id), segmentOf(removed.partition, id)]
+  const segment = segmentOf(partition, id)
+  const rest = segmentOf(removed.partition, id)
   if (segment?.state !== 'sealed' || rest === undefined) return removed
   const left = completeReplicas(rest, context)
   const isLess = left < completeReplicas(segment, context)
@@ -574,7 +575,8 @@ function replaceSealed(
   const { old, compacted } = change
   const first = partition.chain.findIndex(segment => segment.id === old[0])
   const run = partition.chain.slice(first, first + old.length)
-  const [oldest, newest] = [run[0], run.at(-1)]
+  const oldest = run[0]
+  const newest = run.at(-1)
   const isRun = run.length === old.length && run.every((segment, i) => segment.id === old[i])
   if (oldest === undefined || newest === undefined || first < 0 || !isRun) {
     return refused('UNKNOWN', 'these segments do not follow each other')

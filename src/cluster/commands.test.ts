@@ -10,7 +10,7 @@ import { encodeRecord, onDisk } from '../wire/on-disk.ts'
 import { ProtocolError } from '../wire/protocol-error.ts'
 import { expectedBody } from '../wire/testing/arbitraries.ts'
 import { type Command, decodeCommand, encodeCommand } from './commands.ts'
-import { commandTables } from './state/command-tables.ts'
+import { commandSchemas } from './state/command-schemas.ts'
 import { anyCommand, anyId } from './testing/arbitraries.ts'
 
 const envelope = message({
@@ -32,15 +32,15 @@ describe('a metadata command', () => {
   it('of any kind is encoded and decoded unchanged, with its request id', () => {
     fc.assert(
       fc.property(anyCommand, anyId, fc.integer({ min: -1, max: 1e9 }), (command, id, seen) => {
-        const { table } = commandTables[command.do]
-        const read = { do: command.do, ...(expectedBody(table, table.versions[1], command) as object) }
+        const { schema } = commandSchemas[command.do]
+        const read = { do: command.do, ...(expectedBody(schema, schema.versions[1], command) as object) }
         assert.deepEqual(decodeCommand(encodeCommand(command, id, seen)), { requestId: id, seen, command: read })
       }),
     )
   })
 
   it('has a unique type number, and the first 40 numbers have no gaps', () => {
-    const types = Object.values(commandTables).map(({ type }) => type)
+    const types = Object.values(commandSchemas).map(({ type }) => type)
     assert.equal(new Set(types).size, types.length)
     assert.deepEqual(
       types.sort((a, b) => a - b).slice(0, 40),

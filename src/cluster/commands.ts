@@ -1,7 +1,7 @@
 /**
  * The commands that change the metadata: their types, their encoding (docs/formats/metadata.md) and the feature level
  * that each needs. A command is an envelope (type, body version, request id, feature level) and a body, whose schema is
- * in `state/command-tables.ts`.
+ * in `state/command-schemas.ts`.
  *
  * Every node must interpret a command identically, or the nodes' metadata diverges. So a command is proposed only after
  * the cluster has finalized its feature level. The level in the envelope lets a node decide what to do even with a
@@ -40,7 +40,7 @@ import {
   uuid,
 } from '../wire/messages/schema.ts'
 import { decodeRecord, encodeRecord, onDisk } from '../wire/on-disk.ts'
-import { commandTables } from './state/command-tables.ts'
+import { commandSchemas } from './state/command-schemas.ts'
 
 /** The config that a topic has if it is or was linked (`config/topic-link.ts`). */
 export const linkStateConfig = 'tidelog.link.state'
@@ -78,13 +78,13 @@ const envelope = message({
   },
 })
 
-type Tables = typeof commandTables
-export type CommandName = keyof Tables
+type Schemas = typeof commandSchemas
+export type CommandName = keyof Schemas
 /** A command as it is proposed. Fields with a default may be left out. */
-export type Command = { [Name in CommandName]: { readonly do: Name } & Draft<Tables[Name]['table']> }[CommandName]
+export type Command = { [Name in CommandName]: { readonly do: Name } & Draft<Schemas[Name]['schema']> }[CommandName]
 export type CommandOf<Name extends CommandName> = Extract<Command, { readonly do: Name }>
 /** A decoded command, in which every field is present. */
-export type ReadCommand = { [Name in CommandName]: { readonly do: Name } & Body<Tables[Name]['table']> }[CommandName]
+export type ReadCommand = { [Name in CommandName]: { readonly do: Name } & Body<Schemas[Name]['schema']> }[CommandName]
 
 export interface DecodedCommand {
   readonly requestId: TopicId
@@ -102,11 +102,11 @@ export interface UnknownCommand {
 }
 
 const namesByType = new Map<number, CommandName>(
-  (Object.keys(commandTables) as CommandName[]).map(name => [commandTables[name].type, name]),
+  (Object.keys(commandSchemas) as CommandName[]).map(name => [commandSchemas[name].type, name]),
 )
 
 /**
- * The feature level that a command needs: the level in `commandTables`, or a higher one if only newer releases
+ * The feature level that a command needs: the level in `commandSchemas`, or a higher one if only newer releases
  * understand the command's content.
  */
 export function levelOf(command: Command): number {
@@ -123,10 +123,10 @@ export function levelOf(command: Command): number {
   if (holdsRetention(command)) return jobs
   if (hasLink(command)) return links
   if ('replication' in command && command.replication?.flush === 'store') return diskless
-  if (isTieredTable(command)) return diskless
+  if (isTieredAndCompacted(command)) return diskless
   if (hasAssignments(command)) return assignedReplicas
   if (hasOwnId(command) || beginsTransactions(command)) return compaction
-  return isUploadedWhole(command) ? tieredStorage : commandTables[command.do].level
+  return isUploadedWhole(command) ? tieredStorage : commandSchemas[command.do].level
 }
 
 /** Whether release 0.7.0 would ignore this stored config of a topic, a group or the brokers. */
@@ -139,7 +139,7 @@ const configsOfKafka44 =
  * Whether the command makes a topic both tiered and compacted. Older releases would replace uploaded segments with
  * compacted ones that they never upload.
  */
-function isTieredTable(command: Command): boolean {
+function isTieredAndCompacted(command: Command): boolean {
   const configOf = (name: string) => topicConfigIn(command, name)?.toLowerCase() ?? ''
   return configOf('remote.storage.enable') === 'true' && configOf('cleanup.policy').includes('compact')
 }
@@ -175,9 +175,9 @@ const hasOwnId = (command: Command) => command.do === 'replaceSealed' && (comman
  * retry.
  */
 export function encodeCommand(command: Command, requestId: TopicId, seen = -1): Buffer {
-  const { type, table } = commandTables[command.do]
-  const version = table.versions[1]
-  const body = encodeRecord(table as Message, command, version)
+  const { type, schema } = commandSchemas[command.do]
+  const version = schema.versions[1]
+  const body = encodeRecord(schema as Message, command, version)
   return encodeRecord(envelope, { type, version, requestId, body, level: levelOf(command), seen })
 }
 
@@ -185,11 +185,11 @@ export function encodeCommand(command: Command, requestId: TopicId, seen = -1): 
 export function decodeCommand(encoded: Buffer): DecodedCommand | UnknownCommand {
   const { type, version, requestId, body, level, seen } = decodeRecord(envelope, encoded)
   const name = namesByType.get(type)
-  const table = name === undefined ? undefined : (commandTables[name].table as Message)
-  if (name === undefined || table === undefined || version < 0 || version > table.versions[1]) {
+  const schema = name === undefined ? undefined : (commandSchemas[name].schema as Message)
+  if (name === undefined || schema === undefined || version < 0 || version > schema.versions[1]) {
     return { requestId, seen, unknownType: type, version, level }
   }
-  const value = decodeRecord(table, body, version) as object
+  const value = decodeRecord(schema, body, version) as object
   return { requestId, seen, command: { do: name, ...value } as ReadCommand }
 }
 

@@ -158,7 +158,8 @@ describe('the removal of a node', () => {
 describe('declaring a node lost', () => {
   it('requires that the node is down, and --accept-data-loss if it has the only replica', () => {
     const cluster = new Cluster('', '', '')
-    const [single, safe] = [cluster.topic(1, 1), cluster.topic(2, 3)]
+    const single = cluster.topic(1, 1)
+    const safe = cluster.topic(2, 3)
     for (const partition of [single, single, safe]) cluster.roll(partition)
     const { writer, leaderEpoch } = cluster.last(single)
     assert.equal(cluster.set(writer, 'lost', true), `node ${writer} is up: drain it, or stop it first`)

@@ -64,10 +64,8 @@ describe('a cluster that is restored from an older state', () => {
 
   it('raises its ids and epochs only once if several nodes take over at the same time', () => {
     const { cluster, partition } = oldState()
-    const [one, other] = [
-      beginGenerationCommand(cluster.metadata, 2, nowMs),
-      beginGenerationCommand(cluster.metadata, 2, nowMs + 5000),
-    ]
+    const one = beginGenerationCommand(cluster.metadata, 2, nowMs)
+    const other = beginGenerationCommand(cluster.metadata, 2, nowMs + 5000)
     cluster.apply(one)
     const begun = numbersOf(cluster.metadata, partition)
     const outcome = cluster.metadata.apply(other, id(0xf00))

@@ -11,7 +11,7 @@ import { type Chain, commitAsWriter, createChain, highWatermark, readLimit, step
 import type { ChainEffect, ChainEvent, ChainRecord } from '../chain/events.ts'
 import type { Batch, ChainMessage, Peer } from '../chain/messages.ts'
 import type { Partition, PartitionId, ReplicationConfig } from '../chain/segment.ts'
-import { MemoryStore } from '../chain/testing/memory-store.ts'
+import { MemoryStorage } from '../chain/testing/memory-storage.ts'
 import { decodeWhole } from '../log/disk/whole-file.ts'
 import { fromChain } from '../node/proposals.ts'
 import type { Command } from './commands.ts'
@@ -28,7 +28,7 @@ const roundMs = 100
 interface Member {
   readonly peer: Peer
   readonly chain: Chain
-  readonly store: MemoryStore
+  readonly storage: MemoryStorage
 }
 
 class SmallCluster {
@@ -55,7 +55,7 @@ class SmallCluster {
     return outcome
   }
 
-  start(id: number, store: MemoryStore): void {
+  start(id: number, storage: MemoryStorage): void {
     const nodeId = id as NodeId
     const known = this.metadata.nodes.get(nodeId)
     const confirmed = known?.incarnation ?? 0
@@ -63,8 +63,12 @@ class SmallCluster {
     const peer = { nodeId, diskId, incarnation: confirmed + 1 }
     const boot = { ...peer, confirmed, attempted: confirmed, resumes: true, featureLevel: newestFeatureLevel }
     assert.ok(this.apply({ do: 'registerNode', ...boot }).ok)
-    const chain = createChain({ self: peer, restored: store.restored(), isStandalone: this.metadata.nodes.size === 1 })
-    this.members.set(nodeId, { peer, chain, store })
+    const chain = createChain({
+      self: peer,
+      restored: storage.restored(),
+      isStandalone: this.metadata.nodes.size === 1,
+    })
+    this.members.set(nodeId, { peer, chain, storage })
     for (const each of this.metadata.allPartitions()) {
       const record = this.metadata.partition(each)
       this.#queue.push({ to: nodeId, event: { type: 'metadata', partition: each, record } })
@@ -118,9 +122,9 @@ class SmallCluster {
 
   #sync(): boolean {
     let isNew = false
-    for (const [to, { store }] of this.members) {
-      if (store.pending.length === 0) continue
-      this.#queue.push({ to, event: { type: 'durable', write: store.sync(store.pending.length) } })
+    for (const [to, { storage }] of this.members) {
+      if (storage.pending.length === 0) continue
+      this.#queue.push({ to, event: { type: 'durable', write: storage.sync(storage.pending.length) } })
       isNew = true
     }
     return isNew
@@ -129,18 +133,18 @@ class SmallCluster {
   #feed(to: NodeId, event: ChainEvent): void {
     const member = this.members.get(to)
     if (member === undefined) return
-    const { chain, store } = member
+    const { chain, storage } = member
     const effects = step(
       chain,
       event,
-      store.asked(segment => commitAsWriter(chain, segment)),
+      storage.asked(segment => commitAsWriter(chain, segment)),
     )
     for (const effect of effects) this.#perform(member, effect)
   }
 
-  #perform({ peer, store }: Member, effect: ChainEffect): void {
+  #perform({ peer, storage }: Member, effect: ChainEffect): void {
     const to = peer.nodeId
-    if (effect.do === 'write') store.write(effect.write, effect.record)
+    if (effect.do === 'write') storage.write(effect.write, effect.record)
     else if (effect.do === 'send') this.#send(peer, effect.to, effect.message)
     else if (effect.do === 'answer') this.answers.push(effect.result.ok)
     else if (effect.do === 'halt') assert.fail(effect.sentence)
@@ -165,10 +169,10 @@ class SmallCluster {
 }
 
 /** What the release had written of the segments that its metadata names: one record for each offset. */
-function releasedDisk(): MemoryStore {
-  const store = new MemoryStore()
+function releasedDisk(): MemoryStorage {
+  const storage = new MemoryStorage()
   let write = 0
-  const put = (record: ChainRecord) => store.write(++write, record)
+  const put = (record: ChainRecord) => storage.write(++write, record)
   const add = (id: number, index: number, base: number, end: number, isSealed: boolean) => {
     const segment = id as SegmentId
     put({ kind: 'open', partition: { topicId: orders, index }, segment, base: base as Offset, epoch: 0, producers: [] })
@@ -179,8 +183,8 @@ function releasedDisk(): MemoryStore {
   add(3, 0, 10, 20, true)
   add(4, 0, 20, 25, false)
   add(2, 1, 0, 3, false)
-  store.sync(store.pending.length)
-  return store
+  storage.sync(storage.pending.length)
+  return storage
 }
 
 function batchAt(offset: number): Batch {
@@ -218,8 +222,8 @@ describe('a topic of release 0.1.0', () => {
     cluster.until('what was deleted is gone', () => cluster.record.chain[0]?.id === 3)
     assert.equal(cluster.record.chain[0]?.checksum, 0)
 
-    cluster.start(2, new MemoryStore())
-    cluster.start(3, new MemoryStore())
+    cluster.start(2, new MemoryStorage())
+    cluster.start(3, new MemoryStorage())
     for (let i = 0; i < 5; i++) cluster.round()
     assert.deepEqual(copies(), [1, 1], 'nothing is copied before somebody wants it')
 

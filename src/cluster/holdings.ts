@@ -4,7 +4,7 @@ import {
   fenceQuorumOf,
   isDiskless,
   isGivenUp,
-  isInJournal,
+  isInDisklessJournal,
   isUploaded,
   type Partition,
   type PartitionId,
@@ -12,8 +12,8 @@ import {
   type Segment,
   uploadedEnd,
 } from '../chain/segment.ts'
+import type { DisklessJournalSegment } from './diskless-journals.ts'
 import { mayStore } from './eligibility.ts'
-import type { JournalSegment } from './journals.ts'
 import type { MetadataState } from './metadata-state.ts'
 
 type Nodes = MetadataState['nodes']
@@ -60,7 +60,10 @@ export function otherHolders(nodes: Nodes, { replicas, complete }: Segment, with
 export function holdingsOf({ topics, nodes }: MetadataState, nodeId: NodeId): Holdings {
   const open: Holdings['open'][number][] = []
   const pending: Pending[] = []
-  let [writes, inJournal, bytesToCopy, bytesInStore] = [0, 0, 0, 0]
+  let writes = 0
+  let inJournal = 0
+  let bytesToCopy = 0
+  let bytesInStore = 0
   for (const { id: topicId, name: topic, isDeleting, partitions } of topics.values()) {
     for (const [index, { chain, config }] of isDeleting ? [] : partitions.entries()) {
       const partition = { topicId, index }
@@ -69,7 +72,7 @@ export function holdingsOf({ topics, nodes }: MetadataState, nodeId: NodeId): Ho
         if (segment.end === null) {
           if (segment.writer === nodeId) writes++
           if (segment.writer === nodeId || own !== undefined) open.push({ topic, partition, segment })
-        } else if (segment.writer === nodeId && isInJournal(segment)) inJournal++
+        } else if (segment.writer === nodeId && isInDisklessJournal(segment)) inJournal++
         if (segment.state !== 'sealed' || own === undefined || !exists(nodes, own)) continue
         if (isUploaded(segment) || isDiskless(segment)) {
           bytesInStore += segment.bytes
@@ -109,7 +112,8 @@ export function soleRanges({ topics, nodes }: MetadataState, nodeId: NodeId): So
     const ranges: SoleRange[] = []
     for (const segment of chain) {
       if (!dependsOn(nodes, segment, nodeId)) continue
-      const [before, base] = [ranges.at(-1), uploadedEnd(segment)]
+      const before = ranges.at(-1)
+      const base = uploadedEnd(segment)
       if (before?.end === base) before.end = segment.end
       else ranges.push({ topic, partition, base, end: segment.end })
     }
@@ -124,8 +128,8 @@ export function soleRanges({ topics, nodes }: MetadataState, nodeId: NodeId): So
  * The segments whose records are only in a journal, so that a takeover must recover them. Excludes topics that are being
  * deleted, because the writer may have discarded their records.
  */
-export const pendingSegments = (metadata: MetadataState, id: number): JournalSegment[] =>
+export const pendingSegments = (metadata: MetadataState, id: number): DisklessJournalSegment[] =>
   metadata.journals
     .segmentsOf(id)
     .filter(({ partition }) => metadata.partition(partition) !== null)
-    .filter(({ segment }) => isInJournal(segment))
+    .filter(({ segment }) => isInDisklessJournal(segment))

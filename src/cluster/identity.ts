@@ -12,7 +12,7 @@ import type { Random } from '../io/random.ts'
 import { decodeWhole, encodeWhole, readWholeFile, replaceFile, syncFile } from '../log/disk/whole-file.ts'
 import { type Body, bool, int64, message, tagged, uuid } from '../wire/messages/schema.ts'
 import { onDisk } from '../wire/on-disk.ts'
-import { diskId, nodeId } from './state/record-tables.ts'
+import { diskId, nodeId } from './state/record-schemas.ts'
 
 /** A value of `newLife`: no new cluster generation is pending. */
 export const goesOn = -1
@@ -32,7 +32,7 @@ export const discardedEra = -1
 /** How far `termLimit` is set ahead of the term, so that few elections wait for a save of the identity. */
 export const spareTerms = 1000
 
-export const identityTable = message({
+export const identitySchema = message({
   name: 'Identity',
   ...onDisk,
   versions: [0, 0],
@@ -101,7 +101,7 @@ export const identityTable = message({
   },
 })
 
-export type NodeIdentity = Body<typeof identityTable>
+export type NodeIdentity = Body<typeof identitySchema>
 
 const path = 'identity'
 const slotBytes = 512
@@ -193,7 +193,7 @@ export function randomId(random: Random): TopicId {
 function encodeSlot(identity: NodeIdentity): Buffer {
   const slot = Buffer.alloc(slotBytes)
   let at = 2
-  for (const chunk of encodeWhole(identityTable, identity)) at += chunk.copy(slot, at)
+  for (const chunk of encodeWhole(identitySchema, identity)) at += chunk.copy(slot, at)
   slot.writeUInt16BE(at - 2, 0)
   return slot
 }
@@ -202,7 +202,7 @@ function loadSlot(bytes: Buffer, slot: number): NodeIdentity | TidelogError {
   const from = slot * slotBytes
   try {
     const length = bytes.length < from + slotBytes ? 0 : bytes.readUInt16BE(from)
-    return decodeWhole(bytes.subarray(from + 2, from + 2 + length), path, identityTable)
+    return decodeWhole(bytes.subarray(from + 2, from + 2 + length), path, identitySchema)
   } catch (error) {
     if (error instanceof TidelogError) return error
     throw error

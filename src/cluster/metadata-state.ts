@@ -3,7 +3,7 @@
  * interface instead of its class. The class explains each member.
  */
 import type { NodeId } from '../base/ids.ts'
-import type { DisklessJournalRegistry } from './journals.ts'
+import type { DisklessJournalRegistry } from './diskless-journals.ts'
 import type { SecurityState } from './security-state.ts'
 import type { Membership } from './state/nodes.ts'
 import type { TopicCatalog } from './state/topics.ts'

@@ -1,5 +1,5 @@
 /**
- * Applies the commands that nothing proposes any more (`state/replayed-tables.ts`). Old logs must replay to the same
+ * Applies the commands that nothing proposes any more (`state/replayed-schemas.ts`). Old logs must replay to the same
  * state, so never change what these functions do. `dropSegments` is among the changes of `chain-changes.ts`.
  */
 import { type DiskId, type LeaderEpoch, type NodeId, noTopicId, type Offset, type SegmentId } from '../base/ids.ts'

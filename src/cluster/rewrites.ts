@@ -25,7 +25,8 @@ export function rewriteSealed(metadata: MetadataState, partition: Partition, com
     return refused('STALE', `node ${proposer.nodeId} has started again`)
   const first = partition.chain.findIndex(segment => segment.id === old[0])
   const run = partition.chain.slice(first, first + old.length)
-  const [oldest, newest] = [run[0], run.at(-1)]
+  const oldest = run[0]
+  const newest = run.at(-1)
   if (oldest === undefined || newest === undefined || old.some((one, i) => run[i]?.id !== one))
     return refused('UNKNOWN', 'these segments do not follow each other')
   const refusal = whyNotRewritten(run, command) ?? whyNotSameIncarnation(replicas, metadata)
@@ -39,7 +40,10 @@ export function rewriteSealed(metadata: MetadataState, partition: Partition, com
     return refused('INVALID', 'fewer complete copies than the quorum')
   const whole: Segment = {
     ...inherited,
-    ...{ bytes, maxTimestamp, checksum, replicas },
+    bytes,
+    maxTimestamp,
+    checksum,
+    replicas,
     id: id === 0 ? (metadata.nextSegmentId as SegmentId) : id,
     originId: newest.originId ?? newest.id,
     base: oldest.base,

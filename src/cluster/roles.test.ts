@@ -9,7 +9,7 @@ import { compactingNode } from './compacting-node.ts'
 import { placeTopic } from './control/placement.ts'
 import { Metadata } from './metadata.ts'
 import { decodeMetadata, encodeMetadata } from './snapshot.ts'
-import type { NodeRole } from './state/record-tables.ts'
+import type { NodeRole } from './state/record-schemas.ts'
 
 const topicId = 'a'.repeat(32) as TopicId
 const id = { topicId, index: 0 }
@@ -34,7 +34,12 @@ function clusterOf(roles: readonly NodeRole[], level = elastic) {
   }
   const create = (next: Placement | null, nodes: readonly number[] = []) =>
     apply({
-      ...{ do: 'createTopic', topicId, name: 'orders', partitions: 1, configs: [], nowMs: 0 },
+      do: 'createTopic',
+      topicId,
+      name: 'orders',
+      partitions: 1,
+      configs: [],
+      nowMs: 0,
       replication: replicationOf(next?.replicas.length ?? 1),
       placements: next === null ? [] : [{ partition: 0, next }],
       assignments: nodes.length === 0 ? [] : [{ partition: 0, nodes: nodes as NodeId[] }],

@@ -227,10 +227,8 @@ test("an ACL's host matches as a subnet only if the ACL was added at feature lev
     operation: 3,
     permission: 3,
   }
-  const [earlier, later] = [
-    { ...common, host: '10.1.0.0/16' },
-    { ...common, host: '10.2.0.0/16' },
-  ]
+  const earlier = { ...common, host: '10.1.0.0/16' }
+  const later = { ...common, host: '10.2.0.0/16' }
   const add = (acl: typeof earlier, matchesSubnets: boolean) =>
     apply({ do: 'changeAcls', removals: [], additions: [acl], matchesSubnets })
   const verdicts = () => {

@@ -6,7 +6,7 @@
 import type { NodeId } from '../base/ids.ts'
 import { hasBrokerRole } from './eligibility.ts'
 import type { NodeAddress } from './state/nodes.ts'
-import type { NodeRole } from './state/record-tables.ts'
+import type { NodeRole } from './state/record-schemas.ts'
 
 /** The id of the single broker that the clients of a shared listener see. */
 export const sharedBrokerId = 1_000_000_000 as NodeId

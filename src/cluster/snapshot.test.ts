@@ -65,7 +65,8 @@ describe('a metadata snapshot', () => {
     fc.assert(
       fc.property(history(40), history(20), (steps, later) => {
         const saved = encodeMetadata(machineAfter(steps))
-        const [one, other] = [decodeMetadata(saved), decodeMetadata(saved)]
+        const one = decodeMetadata(saved)
+        const other = decodeMetadata(saved)
         later.forEach((step, i) => {
           one.apply(commandFor(one, step), id(0xff00 + i))
         })
@@ -143,7 +144,8 @@ describe('the checksum of the metadata', () => {
   it('depends only on the state, not on how often it was computed before', () => {
     fc.assert(
       fc.property(history(60), fc.nat(7), (steps, every) => {
-        const [often, once] = [new Metadata(), new Metadata()]
+        const often = new Metadata()
+        const once = new Metadata()
         steps.forEach((step, i) => {
           const command = commandFor(often, step)
           often.apply(command, id(i + 1))

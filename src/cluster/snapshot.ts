@@ -43,12 +43,12 @@ import {
 import { encodeRecord, onDisk } from '../wire/on-disk.ts'
 import { WireReader } from '../wire/reader.ts'
 import { replicationOf, wantedOf } from './assignment.ts'
-import type { JournalState } from './journals.ts'
+import type { DisklessJournalState } from './diskless-journals.ts'
 import { Metadata } from './metadata.ts'
 import { defaultLeaseLength } from './node-changes.ts'
 import type { Outcome, Refusal } from './outcome.ts'
 import { singleReplicaPlacement } from './replayed-commands.ts'
-import { registryTable } from './schemas/tables.ts'
+import { registrySchema } from './schemas/commands.ts'
 import { mechanismNumbers, mechanismsByNumber, type SecurityState, type User } from './security-state.ts'
 import type { NodeState } from './state/nodes.ts'
 import {
@@ -68,7 +68,7 @@ import {
   tenantLimits,
   topicConfigs,
   uploadedRange,
-} from './state/record-tables.ts'
+} from './state/record-schemas.ts'
 import type { Topic } from './state/topics.ts'
 
 const segmentStates: readonly SegmentState[] = ['open', 'sealed', 'deleting', 'sealing']
@@ -77,7 +77,7 @@ const segmentStates: readonly SegmentState[] = ['open', 'sealed', 'deleting', 's
  * The stored form of a segment's metadata. Version 0 is the format of standalone brokers from before clusters, and
  * appears only within version 0 of the file `metadata`.
  */
-const segmentTable = struct({
+const segmentSchema = struct({
   id: segmentId,
   base: offset,
   /** -1 until the segment is sealed. */
@@ -109,18 +109,18 @@ const segmentTable = struct({
   cleanedTo: tagged(2, 1, offset, -1 as Segment['base']),
 })
 
-const journalTable = struct({
+const journalSchema = struct({
   id: int64,
   nodeId,
   incarnation: int64,
   store: string,
-  state: string as unknown as Type<JournalState>,
+  state: string as unknown as Type<DisklessJournalState>,
   version: int64,
   from: int64,
   shared: array(string),
 })
 
-const nodeTable = struct({
+const nodeSchema = struct({
   id: nodeId,
   diskId,
   incarnation: int64,
@@ -134,7 +134,7 @@ const nodeTable = struct({
   role: tagged(4, 1, nodeRole, 'both'),
 })
 
-const topicTable = struct({
+const topicSchema = struct({
   id: uuid,
   name: string,
   isDeleting: bool,
@@ -147,7 +147,7 @@ const topicTable = struct({
       nextEpoch: int64,
       leaderEpoch,
       logStartOffset: offset,
-      chain: array(segmentTable),
+      chain: array(segmentSchema),
       /** These are tagged fields, so that older releases can still read partitions without an assignment. */
       assignment: tagged(0, 1, array(nodeId), []),
       movedFrom: tagged(1, 1, array(nodeId), []),
@@ -158,7 +158,7 @@ const topicTable = struct({
   ),
 })
 
-const userTable = struct({
+const userSchema = struct({
   name: string,
   isSuper: bool,
   credentials: array(struct({ mechanism: int8, ...scramKeys })),
@@ -166,9 +166,9 @@ const userTable = struct({
   earlierPassword: tagged(0, 3, int8, 0),
 })
 
-const quotaTable = struct({ entity: quotaEntity, limits: array(struct({ key: string, value: float64 })) })
+const quotaSchema = struct({ entity: quotaEntity, limits: array(struct({ key: string, value: float64 })) })
 
-const tableTable = struct({
+const tableSchema = struct({
   id: uuid,
   name: string,
   bytes: int64,
@@ -176,14 +176,14 @@ const tableTable = struct({
   lastConfigs: tagged(0, 3, topicConfigs, []),
 })
 
-const outcomeTable = struct({ requestId: uuid, ok: bool, value: int64, error: string, message: string })
+const outcomeSchema = struct({ requestId: uuid, ok: bool, value: int64, error: string, message: string })
 
 const stateHead = {
   featureLevel: int16,
   applied: int64,
   nextSegmentId: int64,
   nextProducerId: int64,
-  nodes: array(nodeTable),
+  nodes: array(nodeSchema),
 }
 
 /**
@@ -197,28 +197,28 @@ export const metadataState = message({
   body: {
     ...stateHead,
     removedNodes: array(struct({ id: nodeId, incarnation: int64 })),
-    topics: array(topicTable),
-    outcomes: array(outcomeTable),
+    topics: array(topicSchema),
+    outcomes: array(outcomeSchema),
     storeUrl: essential(since(2, string, '')),
     era: essential(since(2, int64, 0)),
     restoredFrom: essential(since(2, segmentId, 0 as SegmentId)),
     condemned: essential(since(2, array(struct({ key: string, applied: int64 })), [])),
-    users: essential(since(3, array(userTable), [])),
+    users: essential(since(3, array(userSchema), [])),
     acls: essential(since(3, array(acl), [])),
-    quotas: essential(since(3, array(quotaTable), [])),
+    quotas: essential(since(3, array(quotaSchema), [])),
     lostDisks: tagged(0, 3, array(diskId), []),
     brokerConfigsVersion: tagged(1, 3, int64, 0),
     brokerConfigs: tagged(2, 3, array(struct({ scope: int32, configs: topicConfigs })), []),
     peers: tagged(3, 3, array(struct({ id: nodeId, diskId, host: string, port: int32 })), []),
     departedNodes: tagged(5, 3, array(nodeId), []),
     retiredDisks: tagged(9, 3, int32, 0),
-    journals: tagged(10, 3, array(journalTable), []),
+    journals: tagged(10, 3, array(journalSchema), []),
     isStateless: tagged(14, 3, bool, false),
     groupConfigs: tagged(20, 3, array(struct({ groupId: string, version: int64, configs: topicConfigs })), []),
     tenants: tagged(30, 3, array(struct({ name: string, limits: tenantLimits })), []),
-    registry: tagged(40, 3, array(registryTable), []),
+    registry: tagged(40, 3, array(registrySchema), []),
     leaseLength: tagged(50, 3, struct({ version: int64, newMs: int32, longestMs: int32 }), defaultLeaseLength),
-    tables: tagged(60, 3, array(tableTable), []),
+    tables: tagged(60, 3, array(tableSchema), []),
     /** The positions in `acls` of those that match a subnet. */
     subnetAcls: tagged(70, 3, array(int32), []),
     readsJaasFile: tagged(71, 3, bool, false),
@@ -239,9 +239,9 @@ export const metadataFile = message({
     votedFor: int32,
     nextSegmentId: until(0, int64, 0),
     nextProducerId: until(0, int64, 0),
-    nodes: until(0, array(nodeTable), []),
-    topics: until(0, array(topicTable), []),
-    outcomes: until(0, array(outcomeTable), []),
+    nodes: until(0, array(nodeSchema), []),
+    topics: until(0, array(topicSchema), []),
+    outcomes: until(0, array(outcomeSchema), []),
     /** The Raft membership at `lastIndex`. */
     membership: since(1, array(struct({ nodeId, diskId, isVoter: bool })), []),
     /** The encoded `metadataState`, prefixed with its version. */

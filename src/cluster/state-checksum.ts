@@ -10,7 +10,7 @@
 import type { TopicId } from '../base/ids.ts'
 import { type Partition, type PartitionId, type PartitionKey, partitionKey, type Segment } from '../chain/segment.ts'
 import type { HasBrokerConfigs } from './broker-configs.ts'
-import type { Journal } from './journals.ts'
+import type { DisklessJournal } from './diskless-journals.ts'
 import type { MetadataState } from './metadata-state.ts'
 import type { Outcome } from './outcome.ts'
 import type { StoredRegistry } from './schemas/stored-registry.ts'
@@ -182,9 +182,9 @@ function digestOfCounters(metadata: SummedState): number {
   return storeUrl === '' && era === 0 ? digest : mixAll(mixText(digest, storeUrl), [era, restoredFrom])
 }
 
-const journalDigests = new WeakMap<Journal, number>()
+const journalDigests = new WeakMap<DisklessJournal, number>()
 
-function digestOfJournal(journal: Journal): number {
+function digestOfJournal(journal: DisklessJournal): number {
   const { id, nodeId, incarnation, store, state, version, from, shared } = journal
   const digest =
     journalDigests.get(journal) ??

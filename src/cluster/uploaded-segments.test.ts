@@ -162,7 +162,8 @@ describe('an object in the object store', () => {
   it('is marked for deletion when compaction replaces its segment with an uploaded one', () => {
     const c = new Tiering()
     c.apply(c.archived(0, c.range(0, 10)))
-    const [first, second] = [c.segment(0), c.segment(1)]
+    const first = c.segment(0)
+    const second = c.segment(1)
     const facts = { bytes: 5, maxTimestamp: 1, checksum: 2, replicas: [] }
     const replace = (archive: readonly UploadedRange[]): Command => {
       return { do: 'replaceSealed', ...c.ref, old: [first.id, second.id], compacted: { ...facts, archive } }

@@ -89,7 +89,9 @@ export function forgottenObjects(id: PartitionId, before: Partition, after: Part
  * affect one segment, so the others cost only an identity comparison.
  */
 export function changedSegments(old: readonly Segment[], now: readonly Segment[]) {
-  let [first, oldEnd, nowEnd] = [0, old.length, now.length]
+  let first = 0
+  let oldEnd = old.length
+  let nowEnd = now.length
   while (first < oldEnd && old[first] === now[first]) first++
   while (oldEnd > first && nowEnd > first && old[oldEnd - 1] === now[nowEnd - 1]) {
     oldEnd--

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { brokerConfigTable } from './broker-config-table.ts'
+import { brokerConfigList } from './broker-config-list.ts'
+import { brokerConfigNames } from './config-definitions.ts'
 import {
-  brokerConfigNames,
   brokerConfigs,
   checkTopicConfigs,
   conflictIn,
@@ -10,7 +10,7 @@ import {
   topicSettings,
   unusedConfigs,
 } from './configs.ts'
-import { type ConfigDefinition, topicConfigTable } from './topic-config-table.ts'
+import { type ConfigDefinition, topicConfigList } from './topic-config-list.ts'
 
 const none: ReadonlyMap<string, string> = new Map()
 
@@ -24,13 +24,13 @@ function topicError(name: string, value: string | null): string | null {
 }
 
 test('every default in the config tables is a valid value', () => {
-  for (const row of topicConfigTable as readonly ConfigDefinition[]) {
+  for (const row of topicConfigList as readonly ConfigDefinition[]) {
     assert.equal(topicError(row.name, row.default), null, row.name)
   }
-  for (const row of brokerConfigTable as readonly ConfigDefinition[]) {
+  for (const row of brokerConfigList as readonly ConfigDefinition[]) {
     if (row.default !== null) assert.deepEqual(brokerErrors({ [row.name]: row.default }), [], row.name)
   }
-  for (const row of topicConfigTable) {
+  for (const row of topicConfigList) {
     for (const { name, default: value } of row.synonyms) {
       if (value !== null) assert.deepEqual(brokerErrors({ [name]: value }), [], name)
     }
@@ -38,11 +38,11 @@ test('every default in the config tables is a valid value', () => {
 })
 
 test('the config tables are sorted, have no duplicates, and document each config', () => {
-  for (const table of [topicConfigTable, brokerConfigTable] as readonly (readonly ConfigDefinition[])[]) {
+  for (const table of [topicConfigList, brokerConfigList] as readonly (readonly ConfigDefinition[])[]) {
     const names = table.map(({ name }) => name)
     assert.deepEqual(names, [...new Set(names)].sort())
   }
-  for (const { doc, name } of [...topicConfigTable, ...brokerConfigTable]) assert.match(doc, /\.$/, name)
+  for (const { doc, name } of [...topicConfigList, ...brokerConfigList]) assert.match(doc, /\.$/, name)
 })
 
 test("a topic without overrides has Kafka's defaults", () => {
@@ -241,7 +241,7 @@ test('topic configs accept and refuse the same values as in Apache Kafka', () =>
     for (const value of refused) assert.notEqual(topicError(name, value), null, `${name}=${value}`)
   }
   const sinceKafka44 = 'errors.deadletterqueue.group.enable'
-  for (const { name } of topicConfigTable)
+  for (const { name } of topicConfigList)
     assert.ok(name in answers || /^(?:tidelog|confluent)\./.test(name) || name === sinceKafka44, name)
 })
 
@@ -354,7 +354,7 @@ test("consumer groups have Kafka's default limits, except that the initial rebal
 })
 
 test('a boolean config accepts TRUE as well as true', () => {
-  const booleans = (brokerConfigTable as readonly ConfigDefinition[]).filter(row => row.default === 'true')
+  const booleans = (brokerConfigList as readonly ConfigDefinition[]).filter(row => row.default === 'true')
   assert.ok(booleans.length > 2)
   const inCapitals = brokerConfigs(Object.fromEntries(booleans.map(({ name }) => [name, 'TRUE'])))
   assert.deepEqual(inCapitals.settings, brokerConfigs().settings)

@@ -1,21 +1,16 @@
 /**
- * Interprets the config tables. Parses and validates values, turns broker configs into `BrokerSettings`, and merges a
- * topic's overrides with the broker's defaults into the `TopicSettings` that the engine reads.
- *
- * Values are stored and shown to tools as text, and numbers are derived from that text. A long above 2^53 becomes the
- * largest safe integer, which still means "no limit".
+ * Checks a broker's or a topic's configs as a whole. Turns broker configs into `BrokerSettings`, and merges a topic's
+ * overrides with the broker's defaults into the `TopicSettings` that the engine reads.
  */
-
 import { TidelogError } from '../base/errors.ts'
 import { invariant } from '../base/invariant.ts'
-import { maskedValue } from '../base/secrets.ts'
 import type { SaslMechanism } from '../security/authentication.ts'
 import type { AccessSettings, QuotaSettings } from './access-settings.ts'
-import { type BrokerConfigName, brokerConfigTable } from './broker-config-table.ts'
+import type { BrokerConfigName } from './broker-config-list.ts'
 import type { CompactionSettings, ScrubSettings } from './compaction-settings.ts'
+import { brokerDefinitions, topicDefinitions, unknownBrokerConfig, unknownTopicConfig } from './config-definitions.ts'
+import { checkValue, listItems, toNumber } from './config-values.ts'
 import { type ErasureSettings, erasureWaitMs } from './erasure-settings.ts'
-import { kafkaOnlyBrokerConfigs } from './kafka-only-broker-configs.ts'
-import { nearestName } from './nearest-name.ts'
 import { queueHoldsIn } from './queue-defaults.ts'
 import { notStoredText, tieringConflict } from './tiering-rules.ts'
 import { type TieringSettings, tieringSettings } from './tiering-settings.ts'
@@ -26,13 +21,7 @@ import {
   tokenConfigErrors,
   tokenSettings,
 } from './token-settings.ts'
-import {
-  type ConfigDefinition,
-  type Synonym,
-  type TopicConfigDefinition,
-  type TopicConfigName,
-  topicConfigTable,
-} from './topic-config-table.ts'
+import { type TopicConfigDefinition, type TopicConfigName, topicConfigList } from './topic-config-list.ts'
 import { isLinked, linkIn } from './topic-link.ts'
 import {
   type CompressionType,
@@ -124,7 +113,6 @@ export interface BrokerSettings {
   readonly saslMechanisms: readonly SaslMechanism[]
 }
 
-/** How OAUTHBEARER tokens are validated. */
 export interface BrokerConfigs {
   /** The configs that were set at startup, under Kafka's names. Configs left at their default are absent. */
   readonly given: ReadonlyMap<string, string>
@@ -167,19 +155,6 @@ export type Checked<T> =
 
 const minuteMs = 60_000
 const dayMs = 24 * 60 * minuteMs
-
-type Value = boolean | number | string
-
-/**
- * The default limit on the length of a config value. There is a limit because a topic's configs are sent with every
- * description of the topic.
- */
-const valueCharsMax = 1_000
-
-const topicDefinitions: ReadonlyMap<string, TopicConfigDefinition> = new Map(
-  topicConfigTable.map(row => [row.name, row]),
-)
-const brokerDefinitions = buildBrokerDefinitions()
 
 /** Parses broker configs from a command line (`--set name=value`) or a file. Reports all errors, one sentence each. */
 export function parseBrokerConfigs(entries: Iterable<readonly [name: string, value: string]>): Checked<BrokerConfigs> {
@@ -272,7 +247,8 @@ export function topicSettings(broker: BrokerConfigs, overrides: ReadonlyMap<stri
     text(`confluent.${field}.schema.validation`).toLowerCase() === 'true'
       ? (text(`confluent.${field}.subject.name.strategy`).slice(strategyPackage.length) as SchemaValidation['key'])
       : null
-  const [key, value] = [strategyOf('key'), strategyOf('value')]
+  const key = strategyOf('key')
+  const value = strategyOf('value')
   const tableSubject = text('tidelog.table.value.subject') || null
   return {
     deletesOld: policies.includes('delete'),
@@ -350,59 +326,15 @@ function compressionTypeOf(text: string): CompressionType {
   return compressionTypes.find(type => type === text) ?? 'producer'
 }
 
-/** The definition of a topic config, or undefined if the name is unknown. */
-export function topicDefinition(name: string): TopicConfigDefinition | undefined {
-  return topicDefinitions.get(name)
-}
-
-/** The definition of a broker config that `--set` accepts, or undefined if the name is unknown. */
-export function brokerDefinition(name: string): ConfigDefinition | undefined {
-  return brokerDefinitions.get(name)
-}
-
 /** The value of a topic config for topics without an override. Undefined if the name is not a topic config. */
 export function defaultOf(broker: BrokerConfigs, name: string): string | undefined {
   return broker.topicDefaults.get(name as TopicConfigName)?.value
-}
-
-/** Every config that `--set` accepts, including the defaults of topic configs, sorted by name. */
-export function brokerDefinitionList(): readonly ConfigDefinition[] {
-  return [...brokerDefinitions.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
 /** The configs that were set but have no effect, grouped by the reason. */
 export function unusedConfigs({ given }: BrokerConfigs): Map<string, string[]> {
   const unused = [...given.keys()].filter(name => brokerDefinitions.get(name)?.unused !== undefined)
   return Map.groupBy(unused, name => brokerDefinitions.get(name)?.unused as string)
-}
-
-/** The names `--set` takes, for help and suggestions. */
-export function brokerConfigNames(): readonly string[] {
-  return brokerDefinitionList().map(({ name }) => name)
-}
-
-function buildBrokerDefinitions(): ReadonlyMap<string, ConfigDefinition> {
-  const definitions = new Map<string, ConfigDefinition>(
-    [...kafkaOnlyBrokerConfigs, ...brokerConfigTable].map(row => [row.name, row]),
-  )
-  for (const topic of topicDefinitions.values()) {
-    for (const synonym of topic.synonyms) definitions.set(synonym.name, synonymDefinition(topic, synonym))
-  }
-  return definitions
-}
-
-function synonymDefinition(topic: TopicConfigDefinition, synonym: Synonym): ConfigDefinition {
-  const { min, max, ...rest } = topic
-  const scaled = synonym.scale !== 1
-  return {
-    ...rest,
-    name: synonym.name,
-    default: synonym.default,
-    // Kafka's hour and minute configs are ints; -1 keeps its meaning of no limit.
-    type: scaled ? 'int' : topic.type,
-    ...(min === undefined ? {} : { min: min > 0 && scaled ? 1 : min }),
-    ...(max === undefined ? {} : { max }),
-  }
 }
 
 function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
@@ -415,7 +347,7 @@ function resolveBroker(given: ReadonlyMap<string, string>): BrokerConfigs {
   const eraseWaitMs = erasureWaitMs(number('tidelog.erase.within.ms'))
   const flag = (name: BrokerConfigName) => text(name).toLowerCase() === 'true'
   const topicDefaults = new Map<TopicConfigName, TopicDefault>()
-  for (const topic of topicConfigTable) topicDefaults.set(topic.name, topicDefault(topic, given))
+  for (const topic of topicConfigList) topicDefaults.set(topic.name, topicDefault(topic, given))
   return {
     given,
     dynamic: noDynamicConfigs,
@@ -567,102 +499,4 @@ export function topicDefault(topic: TopicConfigDefinition, given: ReadonlyMap<st
 
 function scaled(value: string, scale: number): string {
   return scale === 1 || toNumber(value) < 0 ? value : String(toNumber(value) * scale)
-}
-
-/** Why a config cannot be changed from its default, or undefined if it can. */
-export function fixedBy({ fixed, fixedWithoutStore }: ConfigDefinition, hasStore: boolean): string | undefined {
-  return fixed ?? (hasStore ? undefined : fixedWithoutStore)
-}
-
-/** Validates a value. Returns an error message, or null if the value is valid. */
-export function checkValue(definition: ConfigDefinition, text: string, hasStore = false): string | null {
-  const { charsMax = valueCharsMax } = definition
-  if (text.length > charsMax) return `The value of ${definition.name} has more than ${charsMax} characters.`
-  const value = parseValue(definition, text.trim())
-  if (typeof value === 'object')
-    return `Invalid value '${shorten(maskedValue(text))}' for ${definition.name}: ${value.problem}.`
-  const isDefault = definition.default !== null && value === parseValue(definition, definition.default)
-  const fixed = fixedBy(definition, hasStore)
-  if (fixed === undefined || isDefault) return null
-  const place = definition.default === null ? 'set here' : `changed from '${definition.default}'`
-  return `The config ${definition.name} cannot be ${place}: ${fixed}.`
-}
-
-function parseValue(definition: ConfigDefinition, text: string): Value | { readonly problem: string } {
-  switch (definition.type) {
-    case 'boolean': {
-      const lower = text.toLowerCase()
-      return lower === 'true' || lower === 'false' ? lower === 'true' : { problem: 'it must be true or false' }
-    }
-    case 'short':
-      return parseWhole(definition, text, 15n)
-    case 'int':
-      return parseWhole(definition, text, 31n)
-    case 'long':
-      return parseWhole(definition, text, 63n)
-    case 'double': {
-      const value = text === '' ? Number.NaN : Number(text)
-      return Number.isFinite(value) ? inRange(definition, value) : { problem: 'it must be a number' }
-    }
-    case 'string':
-      if (definition.items?.pattern.test(text) === false) return { problem: `it must be ${definition.items.form}` }
-      return oneOf(definition, [text]) ?? text
-    case 'list': {
-      const items = listItems(text)
-      return oneOf(definition, items) ?? formOf(definition, items) ?? items.join(',')
-    }
-  }
-}
-
-function parseWhole(definition: ConfigDefinition, text: string, bits: bigint): number | { readonly problem: string } {
-  if (!/^[+-]?\d{1,19}$/.test(text)) return { problem: 'it must be a whole number' }
-  const exact = BigInt(text.replace('+', ''))
-  const limit = 1n << bits
-  if (exact >= limit || exact < -limit) return { problem: `it must fit in ${bits + 1n} bits` }
-  return inRange(definition, toNumber(text))
-}
-
-function inRange({ min, max, excluded }: ConfigDefinition, value: number): number | { readonly problem: string } {
-  if (min !== undefined && value < min) return { problem: `it must be at least ${min}` }
-  if (max !== undefined && value > max) return { problem: `it must be at most ${max}` }
-  if (value === excluded) return { problem: `it must not be ${excluded}` }
-  return value
-}
-
-function oneOf(definition: ConfigDefinition, items: readonly string[]): { readonly problem: string } | null {
-  const allowed = definition.oneOf
-  const isEmptyWrongly = items.length === 0 && definition.mayBeEmpty !== true
-  if (allowed === undefined || (!isEmptyWrongly && items.every(item => allowed.includes(item)))) return null
-  return { problem: `it must be ${definition.type === 'list' ? 'made of' : 'one of'} ${allowed.join(', ')}` }
-}
-
-function formOf({ items: wanted }: ConfigDefinition, items: readonly string[]): { readonly problem: string } | null {
-  if (wanted === undefined || (items.length === 1 && items[0] === '*')) return null
-  if (items.every(item => wanted.pattern.test(item))) return null
-  return { problem: `it must be * or a list of ${wanted.form}` }
-}
-
-/** Splits a comma-separated list, and removes duplicates. */
-export function listItems(text: string): string[] {
-  return text.trim() === '' ? [] : [...new Set(text.split(',').map(item => item.trim()))]
-}
-
-export function toNumber(text: string): number {
-  return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, Number(text)))
-}
-
-export function unknownBrokerConfig(name: string): string {
-  const own = topicDefinitions.get(name)?.synonyms[0]?.name
-  const nearest = own ?? nearestName(name, brokerDefinitions.keys())
-  return `There is no broker config '${shorten(name)}'${nearest === null ? '.' : `; did you mean ${nearest}?`}`
-}
-
-function unknownTopicConfig(name: string): string {
-  const nearest = nearestName(name, topicDefinitions.keys())
-  return `Unknown topic config name: ${shorten(name)}${nearest === null ? '.' : `; did you mean ${nearest}?`}`
-}
-
-/** Truncates a client's text before it is quoted in an error message. */
-export function shorten(text: string): string {
-  return text.length <= 100 ? text : `${text.slice(0, 100)}…`
 }

@@ -2,19 +2,18 @@
  * Resolves dynamic broker configs for one node. As in Kafka, the first of these that has a value wins: the topic's own
  * config, the node's dynamic config, the cluster-wide dynamic default, the startup config, the built-in default.
  */
+
+import { brokerDefinition, unknownBrokerConfig } from './config-definitions.ts'
+import { checkValue, toNumber } from './config-values.ts'
 import {
   type BrokerConfigs,
   type BrokerSettings,
-  brokerDefinition,
-  checkValue,
   type DynamicConfigs,
   type TopicDefault,
-  toNumber,
   topicDefault,
-  unknownBrokerConfig,
 } from './configs.ts'
-import { dynamicConfigTable, dynamicTopicDefaults } from './dynamic-config-table.ts'
-import { type TopicConfigName, topicConfigTable } from './topic-config-table.ts'
+import { dynamicConfigsByName, dynamicTopicDefaults } from './dynamic-config-list.ts'
+import { type TopicConfigName, topicConfigList } from './topic-config-list.ts'
 
 /** The numeric value of a dynamic config, or `atStart` if it is not set. */
 export function dynamicNumber({ node, cluster }: DynamicConfigs, name: string, atStart: number): number {
@@ -35,7 +34,7 @@ export function topicDefaultsIn({ node, cluster }: DynamicConfigs): Map<TopicCon
 
 /** Returns `configs` with its dynamic configs replaced by `dynamic`. */
 export function withDynamic(configs: BrokerConfigs, dynamic: DynamicConfigs): BrokerConfigs {
-  const atStart = topicConfigTable.map(row => [row.name, topicDefault(row, configs.given)] as const)
+  const atStart = topicConfigList.map(row => [row.name, topicDefault(row, configs.given)] as const)
   return { ...configs, dynamic, topicDefaults: new Map([...atStart, ...topicDefaultsIn(dynamic)]) }
 }
 
@@ -83,7 +82,7 @@ export interface DynamicRefusal {
  * may be a secret, so it is not quoted.
  */
 export function whyNotDynamic(name: string, value: string, scope: 'cluster' | 'node'): DynamicRefusal | null {
-  const definition = dynamicConfigTable.get(name)
+  const definition = dynamicConfigsByName.get(name)
   const invalid = (message: string) => ({ error: 'INVALID_REQUEST', message }) as const
   if (definition === undefined) return invalid(whyReadOnly(name))
   if (definition.onlyFor === 'cluster' && scope === 'node') {
@@ -108,9 +107,9 @@ function whyReadOnly(name: string): string {
 }
 
 function adviceFor(name: string): string {
-  const finest = topicConfigTable.find(({ synonyms }) => synonyms.some(one => one.name === name))?.synonyms[0]?.name
-  if (finest !== undefined && dynamicConfigTable.has(finest)) return `Set ${finest} instead.`
-  if (dynamicConfigTable.has(name)) return `Set ${name} instead, which holds for all listeners.`
+  const finest = topicConfigList.find(({ synonyms }) => synonyms.some(one => one.name === name))?.synonyms[0]?.name
+  if (finest !== undefined && dynamicConfigsByName.has(finest)) return `Set ${finest} instead.`
+  if (dynamicConfigsByName.has(name)) return `Set ${name} instead, which holds for all listeners.`
   if (/^ssl\.(keystore|key)\./.test(name)) {
     return 'To renew the certificate, overwrite its files: the broker reads them again within seconds.'
   }

@@ -5,13 +5,15 @@
  */
 
 import { ownLetterTopicOf } from '../security/own-letter-topics.ts'
-import { type BrokerConfigs, brokerDefinition, checkValue, listItems, shorten, toNumber } from './configs.ts'
+import { brokerDefinition } from './config-definitions.ts'
+import { checkValue, listItems, shorten, toNumber } from './config-values.ts'
+import type { BrokerConfigs } from './configs.ts'
 import {
   type GroupConfigDefinition,
   type GroupConfigName,
-  groupConfigTable,
+  groupConfigList,
   type HeartbeatProtocol,
-} from './group-config-table.ts'
+} from './group-config-list.ts'
 import { nearestName } from './nearest-name.ts'
 import { queueBackoffMs, queueMark } from './queue-defaults.ts'
 import { topicNameProblem } from './topic-names.ts'
@@ -97,7 +99,7 @@ export interface StreamsGroupConfig extends MembershipConfig {
 type Overrides = ReadonlyMap<string, string>
 export type BrokerLayers = Pick<BrokerConfigs, 'given' | 'dynamic'>
 
-const definitions: ReadonlyMap<string, GroupConfigDefinition> = new Map(groupConfigTable.map(row => [row.name, row]))
+const definitions: ReadonlyMap<string, GroupConfigDefinition> = new Map(groupConfigList.map(row => [row.name, row]))
 const protocols: readonly HeartbeatProtocol[] = ['consumer', 'share', 'streams']
 
 /**
@@ -200,11 +202,13 @@ export function groupConfigProblem(broker: BrokerLayers, name: string, text: str
 export function groupConfigConflict(broker: BrokerLayers, overrides: Overrides): string | null {
   const number = (name: GroupConfigName) => toNumber(effectiveValue(broker, overrides, definitions.get(name)!))
   for (const protocol of protocols) {
-    const [session, heartbeat] = [`${protocol}.session.timeout.ms`, `${protocol}.heartbeat.interval.ms`] as const
+    const session = `${protocol}.session.timeout.ms` as const
+    const heartbeat = `${protocol}.heartbeat.interval.ms` as const
     if ((overrides.has(session) || overrides.has(heartbeat)) && number(session) <= number(heartbeat))
       return `${session} (${number(session)}) must be greater than ${heartbeat} (${number(heartbeat)}).`
   }
-  const [first, limit] = ['tidelog.share.retry.backoff.ms', 'tidelog.share.retry.backoff.max.ms'] as const
+  const first = 'tidelog.share.retry.backoff.ms'
+  const limit = 'tidelog.share.retry.backoff.max.ms'
   if (overrides.has(limit) && number(first) > number(limit))
     return `${first} (${number(first)}) is more than ${limit} (${number(limit)}).`
   if (overrides.get('tidelog.share.order') === 'key' && number('tidelog.share.key.concurrency') > 0)

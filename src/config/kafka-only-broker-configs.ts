@@ -4,7 +4,7 @@
  * effect. Those that promise something (encryption, limits, custom code) are refused, so that an operator cannot rely
  * on a feature that is missing.
  */
-import type { ConfigDefinition } from './topic-config-table.ts'
+import type { ConfigDefinition } from './topic-config-list.ts'
 
 /** Config names, grouped by the reason why they have no effect. */
 const unused: Readonly<Record<string, string>> = {

@@ -1,5 +1,5 @@
 /** The configs for access and for the audit trail that must be the same on all nodes. Health compares them. */
-import type { BrokerConfigName } from './broker-config-table.ts'
+import type { BrokerConfigName } from './broker-config-list.ts'
 import type { BrokerSettings } from './configs.ts'
 
 export interface SharedConfig {

@@ -1,6 +1,7 @@
 /** Decides which topics and groups get their own series in `/metrics`, and how many series there may be. */
-import { type BrokerConfigName, brokerConfigTable } from './broker-config-table.ts'
-import { type BrokerConfigs, listItems } from './configs.ts'
+import { type BrokerConfigName, brokerConfigList } from './broker-config-list.ts'
+import { listItems } from './config-values.ts'
+import type { BrokerConfigs } from './configs.ts'
 
 export interface ShownMetrics {
   /** The limit on per-partition and per-group series. Totals are always included. */
@@ -11,7 +12,7 @@ export interface ShownMetrics {
 
 export function shownMetrics({ given }: BrokerConfigs): ShownMetrics {
   const textOf = (name: BrokerConfigName) =>
-    given.get(name) ?? brokerConfigTable.find(row => row.name === name)?.default ?? ''
+    given.get(name) ?? brokerConfigList.find(row => row.name === name)?.default ?? ''
   return {
     seriesMax: Number(textOf('tidelog.metrics.series.max')),
     hasTopic: matcherOf(listItems(textOf('tidelog.metrics.topics'))),

@@ -1,6 +1,6 @@
 /** The broker configs for identity providers, parsed: the tokens of clients, and the console's single sign-on. */
 import type { ClaimRules } from '../security/token-claims.ts'
-import type { BrokerConfigName } from './broker-config-table.ts'
+import type { BrokerConfigName } from './broker-config-list.ts'
 
 export interface TokenSettings extends ClaimRules {
   /** The URL of the key set (JWKS) that verifies the tokens' signatures. */
@@ -36,7 +36,8 @@ export function tokenSettings(text: Text, list: (name: BrokerConfigName) => stri
 }
 
 export function singleSignOnSettings(text: Text): SingleSignOnSettings | null {
-  const [issuer, consoleUrl] = [URL.parse(text('tidelog.sso.issuer')), URL.parse(text('tidelog.sso.console.url'))]
+  const issuer = URL.parse(text('tidelog.sso.issuer'))
+  const consoleUrl = URL.parse(text('tidelog.sso.console.url'))
   if (issuer === null || consoleUrl === null) return null
   return {
     ...shared(text),

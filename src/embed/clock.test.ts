@@ -14,7 +14,9 @@ import { startBroker } from './broker.ts'
 import { type ClusterBroker, startCluster } from './cluster/cluster.ts'
 import { checkOptions } from './options.ts'
 
-const [minute, hour, day] = [60_000, 3_600_000, 86_400_000]
+const minute = 60_000
+const hour = 3_600_000
+const day = 86_400_000
 const now = Date.UTC(2001, 0, 1, 12)
 const nightly = { cron: '0 3 * * *' }
 const nights = (count: number) => Array.from({ length: count }, (_, i) => Date.UTC(2001, 0, 2 + i, 3))
@@ -147,7 +149,8 @@ describe('the test clock', () => {
     await using broker = await startBroker({ now })
     await broker.createTopic('t', { configs: { 'retention.ms': -1 } })
     const kafka = kafkaOf(broker)
-    const [producer, consumer] = [kafka.producer({ transactionalId: 'p' }), kafka.consumer({ groupId: 'g' })]
+    const producer = kafka.producer({ transactionalId: 'p' })
+    const consumer = kafka.consumer({ groupId: 'g' })
     await using _ = { [Symbol.asyncDispose]: () => producer.disconnect().then(() => consumer.disconnect()) }
     let joins = 0
     const seen: string[] = []

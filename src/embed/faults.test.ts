@@ -88,7 +88,11 @@ describe('a fault with a topic, a partition or a number of times', () => {
     const partitions = topics('partitions', index => ({
       partitionIndex: index,
       partition: index,
-      ...{ timestamp: -1, offset: 0, leaderEpoch: 0, committedOffset: 0, committedMetadata: '' },
+      timestamp: -1,
+      offset: 0,
+      leaderEpoch: 0,
+      committedOffset: 0,
+      committedMetadata: '',
     }))
     const ofGroup = { groupId: 'g', topics: topics('partitionIndexes', index => index) }
     const commit = { groupId: 'g', generationIdOrMemberEpoch: -1, memberId: '', topics: partitions }
@@ -208,7 +212,8 @@ describe('a fault with a topic, a partition or a number of times', () => {
 
   it("meets only the calls of its topic's queue, in the program and over HTTP", async t => {
     await prepared(t)
-    const [a, b] = [await broker.queue('a'), await broker.queue('b')]
+    const a = await broker.queue('a')
+    const b = await broker.queue('b')
     const post = async (path: string, body: object) => {
       const headers = { 'content-type': 'application/json', connection: 'close' }
       const init = { method: 'POST', headers, body: JSON.stringify(body) }

@@ -29,7 +29,8 @@ export async function lagOf(
   for (const member of members)
     for (const { topic, partitions } of consumerAssignment(member.assignment) ?? [])
       for (const partition of partitions) readers.set(`${topic}-${partition}`, member)
-  let [lag, hasCommitted] = [0, false]
+  let lag = 0
+  let hasCommitted = false
   for (const name of topics ?? gateway.topics().flatMap(({ name, internal }) => (internal ? [] : [name]))) {
     // The application may still create it.
     if ((await gateway.find(name)).error === 'UNKNOWN_TOPIC_OR_PARTITION') return `has no topic ${name} to read`

@@ -59,7 +59,8 @@ test('the memory disk behaves like a real disk under random operations', async (
     fc.asyncProperty(fc.array(step, { maxLength: 8 }), async steps => {
       const root = await mkdtemp(join(tmpdir(), 'tidelog-memory-'))
       try {
-        const [real, memory] = [nodeDisk(root), new MemoryDisk(mib)]
+        const real = nodeDisk(root)
+        const memory = new MemoryDisk(mib)
         for (const disk of [real, memory]) await disk.makeDirectory('folder')
         for (const each of steps) assert.equal(await perform(memory, each), await perform(real, each), each.do)
         assert.deepEqual(await contents(memory), await contents(real))

@@ -5,7 +5,7 @@ import type { NodeId } from '../base/ids.ts'
 import { parseBrokerConfigs } from '../config/configs.ts'
 import { nearestName } from '../config/nearest-name.ts'
 import { nodeLogSettings } from '../engine/settings.ts'
-import type { LogStoreSettings } from '../log/log-store.ts'
+import type { LogManagerSettings } from '../log/log-manager.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { openFilesLimit } from '../platform/open-files.ts'
 import { logLevels } from '../server/settings/settings.ts'
@@ -92,7 +92,7 @@ export interface CheckedOptions {
   readonly users: GivenUsers
   readonly tls: EmbeddedTls | null
   readonly settings: Settings
-  readonly sizes: LogStoreSettings
+  readonly sizes: LogManagerSettings
 }
 
 const mib = 1 << 20
@@ -277,7 +277,7 @@ export function checkConfigs(
 }
 
 /** Uses small journal files, so that many brokers fit into one process. */
-export function sizesFor({ settings }: Settings['broker']): LogStoreSettings {
+export function sizesFor({ settings }: Settings['broker']): LogManagerSettings {
   const sizes = nodeLogSettings({
     journalBytes: settings.journalBytesMax,
     cacheBytes: settings.logCacheBytesMax,

@@ -121,18 +121,17 @@ for (const way of ['in the program', 'over HTTP']) {
 
     it('cancels a job only while it is ready or delayed', async () => {
       await using queue = await open<string>('cancelled')
-      const [running, ready, delayed] = [
-        await queue.add({ value: 'running' }),
-        await queue.add({ value: 'ready' }),
-        await queue.add({ value: 'delayed', delayMs: 86_400_000 }),
-      ]
+      const running = await queue.add({ value: 'running' })
+      const ready = await queue.add({ value: 'ready' })
+      const delayed = await queue.add({ value: 'delayed', delayMs: 86_400_000 })
       await queue.add({ value: 'kept' })
       await one(queue)
       const outcomes: string[] = []
       for (const job of [running, ready, delayed, ready, { partition: 0, offset: 99 }])
         outcomes.push(await queue.cancel(job))
       assert.deepEqual(outcomes, ['locked', 'cancelled', 'cancelled', 'finished', 'unknown'])
-      const [{ value }, info] = [await one(queue), await queue.info()]
+      const { value } = await one(queue)
+      const info = await queue.info()
       assert.deepEqual([value, info.ready, info.delayed, info.dead], ['kept', 0, 0, 0])
       for (const job of [undefined, '', 17, [ready], { partition: 0, offset: -1 }]) {
         await assert.rejects(queue.cancel(job as never), { code: 'USAGE' })
@@ -216,7 +215,8 @@ for (const way of ['in the program', 'over HTTP']) {
 
     it('delivers text and binary keys, values and headers unchanged', async () => {
       await using queue = await open('bytes', { codec: 'bytes', group: 'a/b ü' })
-      const [binary, text] = [Buffer.from([0xff, 0, 0xc3]), '\ufeff"\\\n🌊']
+      const binary = Buffer.from([0xff, 0, 0xc3])
+      const text = '\ufeff"\\\n🌊'
       await queue.add({ key: binary, value: binary, headers: { text, binary, none: null } })
       await queue.add({ key: text, value: Buffer.from(text) })
       const [first, second] = await queue.take({ max: 2, waitMs })
@@ -240,7 +240,8 @@ for (const way of ['in the program', 'over HTTP']) {
       ])
       assert.equal((await one(queue)).value, 'soon')
       assert.deepEqual([await queue.take(), (await queue.info()).delayed], [[], 1])
-      const [tooLate, fine] = [queue.add({ value: 'x' }, { delayMs: 8 * 86_400_000 }), queue.add({ value: 'y' })]
+      const tooLate = queue.add({ value: 'x' }, { delayMs: 8 * 86_400_000 })
+      const fine = queue.add({ value: 'y' })
       await assert.rejects(tooLate, { code: 'REFUSED', message: /less than retention\.ms of delayed/ })
       assert.deepEqual(await fine, { partition: 0, offset: 2 })
       await broker.createTopic('plain', { configs: { 'tidelog.share.delay.enable': false } })
@@ -354,7 +355,9 @@ for (const way of ['in the program', 'over HTTP']) {
       await Promise.all(jobs.slice(0, 2).map(job => job.release()))
       while ((await queue.info()).locked > 0) await realPause(20)
       await using patient = await open<string>('suspects', { lockMs: 30_000 })
-      const [events, together, all] = [[] as string[], Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+      const events = [] as string[]
+      const together = Promise.withResolvers<void>()
+      const all = Promise.withResolvers<void>()
       const handler = async ({ value }: Job<string>) => {
         if (events.push(`+${value}`) === 2) together.resolve()
         await together.promise
@@ -405,9 +408,11 @@ for (const [name, start] of Object.entries(hosts)) {
   it(`a job handler can still use other queues while its ${name} is closing`, async () => {
     const { host, broker } = await start()
     await using _ = broker
-    const [first, next] = [await host.queue('first'), await host.queue('next')]
+    const first = await host.queue('first')
+    const next = await host.queue('next')
     await first.add({ value: 1 })
-    const [started, closing] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    const started = Promise.withResolvers<void>()
+    const closing = Promise.withResolvers<void>()
     const events: unknown[] = []
     const handler = async () => {
       started.resolve()

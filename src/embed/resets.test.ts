@@ -272,7 +272,8 @@ for (const way of ['in the process', 'over frames', 'over plain HTTP']) {
 
     it('delivers a record that is produced after a reset, although its worker was busy during the reset', async () => {
       await using site = await start()
-      const [slow, got] = [Promise.withResolvers<void>(), [] as unknown[]]
+      const slow = Promise.withResolvers<void>()
+      const got = [] as unknown[]
       const queue = await site.queue('t', { partitions: 1, onError: () => {} })
       queue.work(job => got.push(job.value) && slow.promise)
       await queue.add({ value: 1 })
@@ -307,7 +308,8 @@ for (const way of ['in the process', 'over frames', 'over plain HTTP']) {
         await queue.add({ value: 1 })
         return (await queue.take({ waitMs: 20_000 }))[0]!
       }
-      const [old, current] = [await take(), await take()]
+      const old = await take()
+      const current = await take()
       await assert.rejects(old.accept(), { code: 'LOCK_LOST' })
       await current.accept()
     })

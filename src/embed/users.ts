@@ -3,7 +3,7 @@ import { TidelogError } from '../base/errors.ts'
 import { mechanismNumbers } from '../cluster/security-state.ts'
 import type { AccessSettings } from '../config/access-settings.ts'
 import type { ChangeOutcome } from '../engine/api/change-outcome.ts'
-import type { SecurityStore } from '../engine/api/security-store.ts'
+import type { SecurityApi } from '../engine/api/security-api.ts'
 import {
   aclsOf,
   type NamedResources,
@@ -47,13 +47,13 @@ export function checkUsers(users: Readonly<Record<string, string>> = {}): GivenU
 }
 
 /** Creates the users that do not exist yet, in order. The very first user becomes a super user. */
-export async function createMissingUsers(store: SecurityStore, users: GivenUsers): Promise<void> {
-  for (const [name, password] of users) if (!store.state.users.has(name)) await putUser(store, name, password)
+export async function createMissingUsers(security: SecurityApi, users: GivenUsers): Promise<void> {
+  for (const [name, password] of users) if (!security.state.users.has(name)) await putUser(security, name, password)
 }
 
 /** Creates a user, or changes an existing user's password. Without `access`, a first user is always promoted. */
 export async function putUser(
-  store: SecurityStore,
+  security: SecurityApi,
   name: string,
   password: string,
   access?: AccessSettings,
@@ -62,20 +62,20 @@ export async function putUser(
     if (typeof text !== 'string' || text === '') throw wrongUse(`The ${what} of a user must be a non-empty string.`)
   }
   const credentials = await credentialsOf(name, password)
-  const hasNamedSuperUsers = access !== undefined && store.withholdsPromotion(access, name)
-  checked(await store.change({ do: 'changeUsers', removals: [], credentials, isFirst: false, hasNamedSuperUsers }))
+  const hasNamedSuperUsers = access !== undefined && security.withholdsPromotion(access, name)
+  checked(await security.change({ do: 'changeUsers', removals: [], credentials, isFirst: false, hasNamedSuperUsers }))
 }
 
-export async function removeUser(store: SecurityStore, name: string): Promise<void> {
-  const user = store.state.users.get(name)
+export async function removeUser(security: SecurityApi, name: string): Promise<void> {
+  const user = security.state.users.get(name)
   if (user === undefined) throw new TidelogError('NOT_FOUND', `There is no user ${shown(name)}.`)
   const removals = Object.entries(mechanismNumbers).flatMap(([mechanism, number]) =>
     mechanism in user.credentials ? [{ user: name, mechanism: number }] : [],
   )
-  checked(await store.change({ do: 'changeUsers', removals, credentials: [], isFirst: false }))
+  checked(await security.change({ do: 'changeUsers', removals, credentials: [], isFirst: false }))
 }
 
-export async function changeAcl(store: SecurityStore, rule: Rule, change: 'add' | 'remove'): Promise<void> {
+export async function changeAcl(security: SecurityApi, rule: Rule, change: 'add' | 'remove'): Promise<void> {
   if (typeof rule?.user !== 'string' || resourcesOf(rule).length === 0) {
     throw wrongUse('An ACL needs a user, and a topic, a group, a transactionalId or the cluster.')
   }
@@ -88,7 +88,7 @@ export async function changeAcl(store: SecurityStore, rule: Rule, change: 'add' 
   const problem = change === 'add' ? specProblem(spec) : null
   if (problem !== null) throw wrongUse(`The ACL is not valid: ${problem}.`)
   const [additions, removals] = change === 'add' ? [aclsOf(spec), []] : [[], writtenAcls(spec).flatMap(storedForms)]
-  checked(await store.changeAcls(removals, additions))
+  checked(await security.changeAcls(removals, additions))
 }
 
 function checked({ error, message }: ChangeOutcome): void {

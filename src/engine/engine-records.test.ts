@@ -13,7 +13,7 @@ import { MemoryDisk } from '../io/testing/disk.ts'
 import { type BatchOptions, buildBatch } from '../wire/build-batch.ts'
 import { codecOfBatch, readBatchHeader } from '../wire/record-batch.ts'
 import { timesOfRecords } from '../wire/record-times.ts'
-import type { Acks, AppendOutcome, PartitionStore } from './api/storage.ts'
+import type { Acks, AppendOutcome, PartitionApi } from './api/storage.ts'
 import { Engine } from './engine.ts'
 import { nodeLogSettings } from './settings.ts'
 
@@ -70,7 +70,7 @@ async function start(configs: Record<string, string>, disk = new MemoryDisk()) {
   const spec = { name: 't', partitions: 2, replicationFactor: 1, configs: new Map(Object.entries(configs)) }
   const created = await engine.createTopic(spec)
   assert.ok(created.error === 'NONE')
-  const [partition, other] = created.topic.partitions as [PartitionStore, PartitionStore]
+  const [partition, other] = created.topic.partitions as [PartitionApi, PartitionApi]
   /** What became of batches, in the order in which it did. */
   const outcomes: string[] = []
   const send = (name: string, options: BatchOptions = {}, acks: Acks = -1, to = partition) =>
@@ -92,7 +92,7 @@ const settled = async (times = 10) => {
   for (let i = 0; i < times; i++) await turn()
 }
 
-async function stored(partition: PartitionStore): Promise<string[]> {
+async function stored(partition: PartitionApi): Promise<string[]> {
   const { records } = await partition.read({ from: partition.logStartOffset, bytesMax: 1 << 20, minOne: true })
   const bytes = flattenRope(records)
   const codecs: string[] = []

@@ -12,7 +12,7 @@ import { MemoryDisk } from '../io/testing/disk.ts'
 import { FileSystem } from '../io/testing/file-system.ts'
 import { type BatchOptions, buildBatch } from '../wire/build-batch.ts'
 import { readBatchHeader } from '../wire/record-batch.ts'
-import type { AppendOutcome, PartitionStore, Topic } from './api/storage.ts'
+import type { AppendOutcome, PartitionApi, Topic } from './api/storage.ts'
 import { Engine } from './engine.ts'
 import type { Partition } from './partition/partition.ts'
 import { nodeLogSettings } from './settings.ts'
@@ -48,7 +48,7 @@ function batch(count: number, options: BatchOptions = {}) {
   return { header: readBatchHeader(bytes), bytes: ropeOf(bytes) }
 }
 
-async function append(partition: PartitionStore | undefined, count: number, options: BatchOptions = {}) {
+async function append(partition: PartitionApi | undefined, count: number, options: BatchOptions = {}) {
   assert.ok(partition !== undefined)
   return partition.append(batch(count, options), -1)
 }
@@ -140,7 +140,7 @@ test('changed configs apply to open partitions at once', async () => {
   const clock = new ManualClock()
   const engine = await open(new MemoryDisk(), clock)
   await make(engine)
-  const partition = engine.topicByName('t')?.partitions[0] as PartitionStore
+  const partition = engine.topicByName('t')?.partitions[0] as PartitionApi
   const stamped = async () => {
     const outcome = await append(partition, 1, { baseTimestamp: clock.nowMs() })
     return outcome.error === 'NONE' ? outcome.logAppendTimeMs : outcome.error
@@ -172,7 +172,7 @@ for (const [policy, keeps] of [
     const clock = new ManualClock()
     const engine = await open(new MemoryDisk(), clock)
     await make(engine, { 'cleanup.policy': policy, 'retention.ms': '1', 'tidelog.segment.records': '1' })
-    const partition = engine.topicByName('t')?.partitions[0] as PartitionStore
+    const partition = engine.topicByName('t')?.partitions[0] as PartitionApi
     for (let i = 0; i < 3; i++) await append(partition, 1, { baseTimestamp: clock.nowMs() })
     for (let i = 0; i < 2; i++) {
       clock.advance(60_000)
@@ -189,13 +189,13 @@ test('a partition reports its log end, size, leader epochs and producers, also a
   const clock = new ManualClock()
   const engine = await open(disk, clock)
   await make(engine)
-  const partition = engine.topicByName('t')?.partitions[0] as PartitionStore
+  const partition = engine.topicByName('t')?.partitions[0] as PartitionApi
   const options = { producerId: 9, producerEpoch: 2, baseSequence: 0 }
   await append(partition, 3, options)
   await append(partition, 2, { ...options, baseSequence: 3 })
   await append(partition, 1, { producerId: 4, producerEpoch: 0, baseSequence: 0 })
   const bytes = batch(3, options).bytes.length + batch(2).bytes.length + batch(1).bytes.length
-  const told = (one: PartitionStore) => [one.logEndOffset, one.storedBytes, one.endOfEpoch(0), one.endOfEpoch(1)]
+  const told = (one: PartitionApi) => [one.logEndOffset, one.storedBytes, one.endOfEpoch(0), one.endOfEpoch(1)]
   const expected = [6, bytes, { epoch: 0, endOffset: 6 }, { epoch: -1, endOffset: -1 }]
   assert.deepEqual(told(partition), expected)
   assert.equal(partition.epochOf(6 as Offset), 0 as LeaderEpoch)
@@ -222,7 +222,7 @@ test('a partition reports its log end, size, leader epochs and producers, also a
   assert.deepEqual(partition.producers(), producers)
   await engine.close()
   const again = await open(disk, clock)
-  const recovered = again.topicByName('t')?.partitions[0] as PartitionStore
+  const recovered = again.topicByName('t')?.partitions[0] as PartitionApi
   assert.deepEqual(told(recovered), expected)
   assert.deepEqual(recovered.producers(), producers)
   await again.close()
@@ -251,7 +251,7 @@ test('segments below the log start are deleted by retention checks once a later 
   const clock = new ManualClock()
   const engine = await open(disk, clock)
   await make(engine, { 'tidelog.segment.records': '2', 'file.delete.delay.ms': '0' })
-  const partition = engine.topicByName('t')?.partitions[0] as PartitionStore
+  const partition = engine.topicByName('t')?.partitions[0] as PartitionApi
   const now = { baseTimestamp: clock.nowMs() }
   for (let i = 0; i < 4; i++) await append(partition, 1, now)
   const pass = async (ms: number) => {
@@ -291,7 +291,7 @@ test('the producer state of deleted segments survives a restart', async () => {
     const clock = new ManualClock()
     const engine = await open(disk, clock)
     const id = await make(engine, { 'file.delete.delay.ms': '0' })
-    const partition = engine.topicById(id)?.partitions[0] as PartitionStore
+    const partition = engine.topicById(id)?.partitions[0] as PartitionApi
     const first = { producerId: 9, producerEpoch: 0, baseSequence: 0 }
     assert.equal(offsetOf(await append(partition, 2, first)), 0)
     await engine.seal(id, 0)

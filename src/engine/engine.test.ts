@@ -9,7 +9,7 @@ import type { Compute } from '../io/compute.ts'
 import { MemoryDisk } from '../io/testing/disk.ts'
 import { buildBatch } from '../wire/build-batch.ts'
 import { readBatchHeader } from '../wire/record-batch.ts'
-import type { AppendOutcome, PartitionStore } from './api/storage.ts'
+import type { AppendOutcome, PartitionApi } from './api/storage.ts'
 import { Engine } from './engine.ts'
 import { type EngineSettings, nodeLogSettings } from './settings.ts'
 
@@ -65,7 +65,7 @@ function accepted(outcome: AppendOutcome): Offset {
   return (outcome as { baseOffset: Offset }).baseOffset
 }
 
-async function readAll(partition: PartitionStore): Promise<string> {
+async function readAll(partition: PartitionApi): Promise<string> {
   let text = ''
   for (let from = partition.logStartOffset; from < partition.highWatermark; ) {
     const { error, records } = await partition.read({ from, bytesMax: 1 << 20, minOne: true })
@@ -121,7 +121,7 @@ test('a partition whose newest records may be lost refuses writes until --accept
   const disk = new MemoryDisk()
   const engine = await open(disk)
   await engine.createTopic({ name: 't', partitions: 2, replicationFactor: 1, configs: new Map() })
-  const [hit, other] = engine.topicByName('t')!.partitions as [PartitionStore, PartitionStore]
+  const [hit, other] = engine.topicByName('t')!.partitions as [PartitionApi, PartitionApi]
   for (const value of ['kept', 'lost']) accepted(await hit.append(batch(value), -1))
   accepted(await other.append(batch('later'), -1))
   await engine.close()
@@ -131,7 +131,7 @@ test('a partition whose newest records may be lost refuses writes until --accept
   disk.files.flip(file, bytes.lastIndexOf('TGRP', bytes.indexOf('lost-0')) + 20, 1)
 
   const again = await open(disk)
-  const [suspect, sound] = again.topicByName('t')!.partitions as [PartitionStore, PartitionStore]
+  const [suspect, sound] = again.topicByName('t')!.partitions as [PartitionApi, PartitionApi]
   assert.equal(accepted(await sound.append(batch('x'), -1)), 1)
   for (const acks of [-1, 0, 1] as const) {
     const outcome = await suspect.append(batch('x'), acks)

@@ -22,17 +22,17 @@ import {
   notStateless,
   saveIdentity,
 } from '../cluster/identity.ts'
-import { loadRaft, RaftStore } from '../cluster/raft-store.ts'
+import { loadRaft, RaftStorage } from '../cluster/raft-storage.ts'
 import { RefusedDiskError } from '../cluster/refused-disk.ts'
 import type { NodeAddress } from '../cluster/state/nodes.ts'
 import { within } from '../io/waits.ts'
-import { LogStore } from '../log/log-store.ts'
+import { LogManager } from '../log/log-manager.ts'
 import { ClusterClock } from '../node/cluster-clock.ts'
 import { mustBeStandalone } from '../node/joining/not-standalone.ts'
 import { LocalReplicas } from '../node/local-replicas.ts'
 import { Node } from '../node/node.ts'
-import { DiskBackedNodeStore } from '../node/node-disk.ts'
-import { recoverReplicas } from '../node/replicas-on-disk.ts'
+import { NodeDisk } from '../node/node-disk.ts'
+import { loadReplicas } from '../node/replicas-on-disk.ts'
 import { SnapshotDisk } from '../restore/backup/snapshot-disk.ts'
 import { damagedLogText, noteDamage, termLimitOf, withDamage } from '../restore/damaged-log.ts'
 import { watchDiscardedMetadata } from '../restore/from-backups/discarded-metadata.ts'
@@ -42,11 +42,11 @@ import { afterLostJournal, afterLostSeal, beginGenerationIfNeeded, noteSegmentId
 import { DisasterRecovery } from '../restore/recover/recovery.ts'
 import { noteRefusal } from '../restore/rejoin/rejoin.ts'
 import { takeBack } from '../restore/rejoin/take-back.ts'
-import { BrokerConfigStore } from './api/broker-config-store.ts'
+import { BrokerConfigApi } from './api/broker-config-api.ts'
 import { Features } from './api/features.ts'
-import { GroupConfigStore } from './api/group-config-store.ts'
-import { MetadataStore } from './api/metadata-store.ts'
-import { SecurityStore } from './api/security-store.ts'
+import { GroupConfigApi } from './api/group-config-api.ts'
+import { MetadataApi } from './api/metadata-api.ts'
+import { SecurityApi } from './api/security-api.ts'
 import type { LogDir, Storage } from './api/storage.ts'
 import { withDynamicConfigs } from './dynamic-settings.ts'
 import { ClusterEventReporter } from './health/cluster-health.ts'
@@ -71,14 +71,14 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   readonly clusterId: string
   identity: NodeIdentity
   readonly history = historyOf(this)
-  readonly security = new SecurityStore(
+  readonly security = new SecurityApi(
     () => this.recovery.newestMetadata.security,
     command => this.metadata.propose(command),
   )
-  readonly metadata: MetadataStore = new MetadataStore(this, () => this.#node?.metadata ?? null)
+  readonly metadata: MetadataApi = new MetadataApi(this, () => this.#node?.metadata ?? null)
   readonly features = new Features(this.metadata)
-  readonly brokerConfigs = new BrokerConfigStore(this.metadata)
-  readonly groupConfigs = new GroupConfigStore(this.metadata)
+  readonly brokerConfigs = new BrokerConfigApi(this.metadata)
+  readonly groupConfigs = new GroupConfigApi(this.metadata)
   readonly recovery: DisasterRecovery
   readonly restore: SettlerDriver
   /** Null for a standalone node. */
@@ -97,7 +97,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   protected readonly io: EngineIo
   readonly #settings: EngineSettings
   readonly #hooks: EngineHooks
-  readonly #store: LogStore
+  readonly #logManager: LogManager
   readonly #replicas: LocalReplicas
   readonly #gate: DecompressionLimit
   protected readonly openTopics = new OpenTopicRegistry({
@@ -124,8 +124,8 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   readonly #registered = Promise.withResolvers<void>()
   #node: Node | null = null
   #logDiscarded: (() => void) | null = null
-  #raft: RaftStore | null = null
-  #disk: DiskBackedNodeStore | null = null
+  #raft: RaftStorage | null = null
+  #disk: NodeDisk | null = null
   #closing: Promise<void> | null = null
   /** Rejects when the engine fails, so that a start in progress does not wait forever. */
   readonly #failure = Promise.withResolvers<never>()
@@ -138,7 +138,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     io: EngineIo & { readonly disk: SnapshotDisk },
     settings: EngineSettings,
     hooks: EngineHooks,
-    store: LogStore,
+    logManager: LogManager,
     { identity }: ClusterConfig,
   ) {
     super()
@@ -146,13 +146,13 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     this.clusterClock = io.clock instanceof ClusterClock ? io.clock : null
     this.#settings = withDynamicConfigs(settings, () => this.brokerConfigs.of(this.nodeId))
     this.#hooks = hooks
-    this.#store = store
+    this.#logManager = logManager
     this.#gate = new DecompressionLimit(io.clock)
     this.identity = identity
     this.nodeId = identity.nodeId as NodeId
     this.clusterId = topicIdText(identity.clusterId)
     this.#replicas = new LocalReplicas({
-      store,
+      logManager,
       settingsOf: id => this.openTopics.logSettings(id),
       node: () => this.node,
       fail: error => this.#fail(error),
@@ -182,7 +182,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
       settings: this.#settings,
       hooks,
       identity,
-      store,
+      logManager,
       replicas: this.#replicas,
       storage: this,
       topics: this.openTopics,
@@ -196,7 +196,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     this.restore = new SettlerDriver({
       ...this.#lossDeps,
       clock,
-      store,
+      logManager,
       replicas: this.#replicas,
       saveMetadata: () => this.saveMetadata(),
       settingsOf: id => this.openTopics.settingsOf(this.node.metadata.topics.get(id)?.configs),
@@ -244,9 +244,10 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     let engine: Engine | null = null
     let { identity } = cluster
     const kept = { ...io, disk: new SnapshotDisk(io.disk) }
-    const [{ clusterId }, diskId] = [cluster.identity, journalDiskOf(cluster.identity)]
+    const { clusterId } = cluster.identity
+    const diskId = journalDiskOf(cluster.identity)
     const ids = { clusterId: Buffer.from(clusterId, 'hex'), diskId: Buffer.from(diskId, 'hex') }
-    const store = await LogStore.open(kept, ids, settings.log, {
+    const logManager = await LogManager.open(kept, ids, settings.log, {
       report: event => {
         if (event.event === 'disk full') engine?.backups.lose('the disk is full')
         hooks.report(event)
@@ -260,11 +261,11 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
       boot: () => (engine?.node.isRegistered === true ? engine.incarnation : 0),
     })
     try {
-      engine = new Engine(kept, settings, hooks, store, { ...cluster, identity })
+      engine = new Engine(kept, settings, hooks, logManager, { ...cluster, identity })
       await engine.#start(cluster)
       return engine
     } catch (error) {
-      await store.close().catch(() => {})
+      await logManager.close().catch(() => {})
       throw error
     }
   }
@@ -313,8 +314,8 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   /** Falls back on the last known sizes, because metrics and health reports must not wait for a hung disk. */
   async logDirs(): Promise<readonly LogDir[]> {
     const { clock, disk } = this.io
-    const current = this.#store.hungDisks.length > 0 ? null : await within(clock, spaceMsMax, disk.space())
-    const space = current ?? this.#store.spaceMonitor.space
+    const current = this.#logManager.hungDisks.length > 0 ? null : await within(clock, spaceMsMax, disk.space())
+    const space = current ?? this.#logManager.spaceMonitor.space
     return space === null ? [] : [{ path: space.path, totalBytes: space.totalBytes, usableBytes: space.freeBytes }]
   }
 
@@ -330,25 +331,25 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     const { clock, random, disk } = this.io
     const self = { nodeId: this.nodeId, diskId: this.identity.diskId }
     const initialMembership = this.identity.isGuest ? [] : [{ ...self, role: 'voter' as const }]
-    const { findings } = this.#store
+    const { findings } = this.#logManager
     const { restored, kept } = await loadRaft(disk, findings.raft.splice(0), initialMembership, findings.damage > 0)
-    const raft = new RaftStore(this.#store.io.disk, this.#store.journal, kept, {
-      untilSaved: task => this.#store.whenRoom(task),
+    const raft = new RaftStorage(this.#logManager.io.disk, this.#logManager.journal, kept, {
+      untilSaved: task => this.#logManager.whenRoom(task),
       onFailure: error => this.#fail(error),
     })
     const memberCount = this.clusterClock === null ? 0 : (restored.snapshot?.membership.length ?? 0)
     await this.restore.open(restored, this.identity, bootOf(this.identity, cluster, memberCount).isRestored)
-    this.identity = await noteSegmentId(this.identity, restored, this.#store)
-    if (nodeIds().length === 0) this.identity = await afterLostJournal(this.identity, restored, this.#store)
+    this.identity = await noteSegmentId(this.identity, restored, this.#logManager)
+    if (nodeIds().length === 0) this.identity = await afterLostJournal(this.identity, restored, this.#logManager)
     const { identity } = this
     const boot = bootOf(identity, cluster, memberCount)
-    this.#disk = new DiskBackedNodeStore({
-      store: this.#store,
+    this.#disk = new NodeDisk({
+      logManager: this.#logManager,
       replicas: this.#replicas,
       raft,
       identity,
       wasClean: boot.wasClean,
-      termLimit: this.#store.recordsReplicas ? termLimitOf(identity, restored.hardState.term) : -1,
+      termLimit: this.#logManager.recordsReplicas ? termLimitOf(identity, restored.hardState.term) : -1,
       node: () => this.node,
       fail: error => this.#fail(error),
     })
@@ -363,7 +364,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
         clusterClock: this.clusterClock,
         random,
         network,
-        store: this.#disk,
+        storage: this.#disk,
         trafficOf: ({ topicId, index }) => this.openTopics.byId(topicId)?.partitions[index]?.traffic,
         hooks: {
           onRegistered: () => this.#onRegistered(),
@@ -403,7 +404,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     if (this.#wasDamaged) this.#hooks.report({ event: 'damage', what: damagedLogText })
     const known = knownAtStart(restored, this.node.raft.membership)
     if (boot.isRestored) this.#logDiscarded = watchDiscardedMetadata(this.#lossDeps, known.newest())
-    await recoverReplicas(this.#replicas, { store: this.#store, self, ...known })
+    await loadReplicas(this.#replicas, { logManager: this.#logManager, self, ...known })
     this.#follow(null)
   }
 
@@ -429,7 +430,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
 
   figures(): EngineFigures {
     const erased = this.erasure?.erasedThrough ?? {}
-    return figuresOf(this.#store, this.#settings.log, this.compactor, this.integrity.figures, erased)
+    return figuresOf(this.#logManager, this.#settings.log, this.compactor, this.integrity.figures, erased)
   }
 
   /** Seals a partition's open segment now, as a roll by size would. An empty segment stays open. */
@@ -471,7 +472,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     await Promise.all([this.services.all.close(), this.node.stop()])
     this.#gate.close()
     for (const topic of this.openTopics.all()) for (const partition of topic.partitions) partition.close()
-    await this.#store.close()
+    await this.#logManager.close()
     if (!this.#failed) await this.#replicas.close()
     await this.#disk?.settled()
     await this.services.retention.ended()
@@ -508,7 +509,9 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
   }
 
   #takeBack(): void {
-    const [{ clock, disk }, { node }, { warn }] = [this.io, this, this.#lossDeps]
+    const { clock, disk } = this.io
+    const { node } = this
+    const { warn } = this.#lossDeps
     takeBack({ clock, disk, node, warn, replicas: this.#replicas, wholeThrough: this.identity.takesBack }).then(
       () => node.tookBack(),
       error => this.#registered.reject(error),
@@ -533,7 +536,7 @@ export class Engine extends NodeStorage implements Storage, AsyncDisposable {
     this.#logDiscarded = null
     const begun = beginGenerationIfNeeded({
       identity,
-      mayHaveLost: this.#store.findings.raftMayBeDamaged || this.#wasDamaged,
+      mayHaveLost: this.#logManager.findings.raftMayBeDamaged || this.#wasDamaged,
       report: event => this.#hooks.report(event),
       clock: this.io.clock,
       node: () => this.node,

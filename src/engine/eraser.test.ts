@@ -135,7 +135,7 @@ test('constant DeleteRecords calls cause at most four segment rolls per tidelog.
   await world.create(1)
   const { engine } = world.cluster.node(1)
   const opened = new Set<number>()
-  const generation = () => world.partition(1).log.store.files.live.at(-1)!.seq
+  const generation = () => world.partition(1).log.logManager.files.live.at(-1)!.seq
   const first = generation()
   for (let ms = 0; ms < 2 * withinMs; ms += 100) {
     await world.append('a', secret)
@@ -194,12 +194,12 @@ test('on a full disk, the erasure of deleted records waits for space, and produc
   await world.create(1)
   await world.append('a', secret)
   const { disk, engine } = world.cluster.node(1)
-  await world.until('the spares are made', () => world.partition(1).log.store.files.sparesBeyondLast > 0)
+  await world.until('the spares are made', () => world.partition(1).log.logManager.files.sparesBeyondLast > 0)
   await engine.deleteTopic(engine.topicByName('t')!.id)
   await world.create(1)
   await world.append('a', secret)
   disk.files.capacityBytes = disk.files.usedBytes
-  await world.until('it is noticed', () => world.partition(1).log.store.spaceMonitor.space?.freeBytes === 0)
+  await world.until('it is noticed', () => world.partition(1).log.logManager.spaceMonitor.space?.freeBytes === 0)
   await trim(world)
   for (let ms = 0; ms <= withinMs + 1000; ms += 500) {
     await world.wait(500)
@@ -209,7 +209,7 @@ test('on a full disk, the erasure of deleted records waits for space, and produc
   assert.match(`${lateNotes(world, 1)}`, /for disk space/)
   assert.deepEqual(await world.read(), ['a=more'])
   disk.files.capacityBytes = Number.MAX_SAFE_INTEGER
-  await world.until('it is noticed', () => world.partition(1).log.store.spaceMonitor.space?.freeBytes !== 0)
+  await world.until('it is noticed', () => world.partition(1).log.logManager.spaceMonitor.space?.freeBytes !== 0)
   await trim(world)
   await mustBeErased(world)
   assert.deepEqual(lateNotes(world, 1), [])
@@ -219,7 +219,7 @@ test('on a full copy-on-write file system, unused journal files are not overwrit
   await using world = await erasing(1)
   await world.create(1)
   const { disk, engine } = world.cluster.node(1)
-  const { files, room } = world.partition(1).log.store
+  const { files, room } = world.partition(1).log.logManager
   await world.until('the spares are made', () => files.sparesBeyondLast > 0)
   await world.wait(withinMs / 4)
   const spare = [...files.sizes.keys()].findLast(name => files.isSpare(name)) as string

@@ -132,7 +132,7 @@ export class Eraser implements Erasure {
   }
 
   notes(): ClusterNote[] {
-    const { clock, node, settings, store, hasStore } = this.#deps
+    const { clock, node, settings, logManager, hasStore } = this.#deps
     const isLate = (sinceMs: number) => clock.monotonicMs() - Math.max(sinceMs, this.#startedMs) > settings.withinMs
     const { peer, isLeader } = node()
     const ofTrim = (place: Place) =>
@@ -140,7 +140,7 @@ export class Eraser implements Erasure {
         ? `the trimmed part of a segment of ${this.#oldestTrims[place].name} waits for other nodes, for disk space, for the object store or for backups; the log of the node that compacts it names any failure`
         : null
     const causeOnDisk = () => {
-      if (store.room.isFull) return 'its disk is full'
+      if (logManager.room.isFull) return 'its disk is full'
       if (isLate(this.#backupSinceMs)) return 'a running backup keeps their files'
       if (isLate(this.#floorMs)) return 'it has no lease, or a coordinator cannot rewrite its log'
       const trim = ofTrim('disk')
@@ -163,24 +163,24 @@ export class Eraser implements Erasure {
   #sinceMs(place: Place): number {
     const floorMs = Math.min(this.#floorMs, this.#oldestTrims[place].sinceMs)
     if (place === 'store') return Math.min(floorMs, this.#inStore.sinceMs, this.#mixed.sinceMs, this.#condemned.sinceMs)
-    return Math.min(floorMs, this.#onDisk.sinceMs, this.#deps.store.eraser.sinceMs, this.#backupSinceMs)
+    return Math.min(floorMs, this.#onDisk.sinceMs, this.#deps.logManager.eraser.sinceMs, this.#backupSinceMs)
   }
 
   async #check(): Promise<void> {
-    const { clock, node, store, settings } = this.#deps
+    const { clock, node, logManager, settings } = this.#deps
     // Records that have waited for a rewrite have less time left for the journal.
-    const isOld = clock.monotonicMs() - store.eraser.sinceMs >= rewriteWaitMs(settings.withinMs)
+    const isOld = clock.monotonicMs() - logManager.eraser.sinceMs >= rewriteWaitMs(settings.withinMs)
     const waitMs = isOld ? this.waitMs / 2 : this.waitMs
     const dueMs = clock.monotonicMs() - (++this.#checks === catchUpChecks ? 0 : waitMs)
     // Not awaited: a journal that waits for its disk must not hold up the partitions.
-    this.#journalCheck ??= store.eraser.check(dueMs).finally(() => {
+    this.#journalCheck ??= logManager.eraser.check(dueMs).finally(() => {
       this.#journalCheck = null
     })
     if (node().chain?.isCurrent === true && (node().isAlone || node().isLeased)) await this.#scan()
   }
 
   async #scan(): Promise<void> {
-    const { clock, node, replicas, topics, store, compactor, mixedObjects, isBackingUp } = this.#deps
+    const { clock, node, replicas, topics, logManager, compactor, mixedObjects, isBackingUp } = this.#deps
     const floorMs = Math.min(clock.monotonicMs(), ...Array.from(this.#logs, sinceMs => sinceMs()))
     const onDisk: number[] = []
     const inStore: Key[] = []
@@ -229,7 +229,7 @@ export class Eraser implements Erasure {
     this.#onDisk.update([...onDisk, ...replicas.droppedWithFiles()], beforeMs('disk'), floors)
     this.#oldestTrims = { disk: trims.disk, store: trims.store }
     this.#floorMs = floorMs
-    store.eraser.setFloor(Math.min(floorMs, trims.disk.sinceMs, this.#onDisk.sinceMs))
+    logManager.eraser.setFloor(Math.min(floorMs, trims.disk.sinceMs, this.#onDisk.sinceMs))
   }
 }
 

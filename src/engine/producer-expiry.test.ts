@@ -80,7 +80,7 @@ test('a standalone broker does not revive outdated state of an expired producer 
     partitionOf(node.engine).expireProducers(Number.POSITIVE_INFINITY)
     const open = log.replicas.at(-1)!
     await new Promise<void>(durable =>
-      log.store.journal.append(
+      log.logManager.journal.append(
         new CheckpointJournalEntry(open, log.producersOf(open)!, { allProducers: true, durable }),
       ),
     )

@@ -5,7 +5,7 @@ import { EngineCluster } from '../broker/testing/engine-cluster.ts'
 import { batchOf } from '../broker/testing/test-broker.ts'
 import { apis } from '../wire/api-keys.ts'
 import { kafkaErrors } from '../wire/kafka-errors.ts'
-import type { PartitionStore } from './api/storage.ts'
+import type { PartitionApi } from './api/storage.ts'
 
 describe('replicas in a cluster', () => {
   let cluster: EngineCluster
@@ -15,7 +15,7 @@ describe('replicas in a cluster', () => {
   after(() => cluster[Symbol.asyncDispose]())
 
   const partitionAt = (nodeId: number, topic: string, index = 0) =>
-    cluster.node(nodeId).engine.topicByName(topic)?.partitions[index] as PartitionStore
+    cluster.node(nodeId).engine.topicByName(topic)?.partitions[index] as PartitionApi
 
   /** A topic of one partition, with some segments. */
   async function createTopic(name: string, brokerIds: number[], records = 0): Promise<void> {

@@ -5,15 +5,15 @@ import { startNode } from '../broker/testing/engine-broker.ts'
 import { batchOf } from '../broker/testing/test-broker.ts'
 import { MemoryDisk } from '../io/testing/disk.ts'
 import { readBatchHeaderOfRope } from '../wire/record-batch.ts'
-import type { PartitionStore } from './api/storage.ts'
+import type { PartitionApi } from './api/storage.ts'
 
-async function send(partition: PartitionStore, baseSequence: number): Promise<string> {
+async function send(partition: PartitionApi, baseSequence: number): Promise<string> {
   const bytes = batchOf(['x'], { producerId: 7, producerEpoch: 0, baseSequence })
   const { error } = await partition.append({ header: readBatchHeaderOfRope(bytes)!, bytes }, -1)
   return error
 }
 
-async function takesTheirPlaces(partition: PartitionStore): Promise<void> {
+async function takesTheirPlaces(partition: PartitionApi): Promise<void> {
   assert.equal(await send(partition, 1), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
   assert.deepEqual([await send(partition, 0), await send(partition, 1)], ['NONE', 'NONE'])
 }

@@ -10,7 +10,7 @@ import { kafkaErrors } from '../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../wire/messages/list-offsets.ts'
 import { batchHeaderBytes, readBatchHeaderOfRope } from '../wire/record-batch.ts'
 import { readRecords } from '../wire/records.ts'
-import type { PartitionStore } from './api/storage.ts'
+import type { PartitionApi } from './api/storage.ts'
 
 /** Eleven segments: the first writer keeps a replica of all, and must not be the last leader. */
 const count = 55
@@ -30,7 +30,7 @@ describe('a segment that the leader does not have', () => {
   })
   after(() => cluster[Symbol.asyncDispose]())
 
-  const partitionAt = (nodeId: number) => cluster.node(nodeId).engine.topicByName('t')?.partitions[0] as PartitionStore
+  const partitionAt = (nodeId: number) => cluster.node(nodeId).engine.topicByName('t')?.partitions[0] as PartitionApi
 
   it('is read from other nodes', async () => {
     const configs = [
@@ -55,11 +55,11 @@ describe('a segment that the leader does not have', () => {
     const isLastSealed = (nodeId: number) => partitionAt(nodeId).segments().at(-1)?.base === count
     await cluster.until('the last full segment is sealed', () => [1, 2, 3, 4].every(isLastSealed))
     const { leader } = partitionAt(1)
-    const store = partitionAt(leader)
-    const here = new Set(store.segments().filter(({ writer }) => writer === leader))
-    assert.ok(here.size < store.segments().length / 2, 'others have written most of it')
+    const log = partitionAt(leader)
+    const here = new Set(log.segments().filter(({ writer }) => writer === leader))
+    assert.ok(here.size < log.segments().length / 2, 'others have written most of it')
     for (let from = 0; from < count; from++) {
-      const { error, records } = await store.read({ from: from as Offset, bytesMax: 1, minOne: true })
+      const { error, records } = await log.read({ from: from as Offset, bytesMax: 1, minOne: true })
       assert.deepEqual([error, recordsIn(records)], ['NONE', [`${from}`]])
     }
     // As clients ask, with the times that the records have.
@@ -88,7 +88,7 @@ describe('a segment that the leader does not have', () => {
     assert.equal((await read(leader, missing)).error, 'NONE')
     cluster.silent.add(holders[1] as number)
     assert.equal((await read(leader, missing)).error, 'KAFKA_STORAGE_ERROR')
-    await assert.rejects(store.findByTime(1000 + 10 * missing), { code: 'OVERLOADED' })
+    await assert.rejects(log.findByTime(1000 + 10 * missing), { code: 'OVERLOADED' })
     cluster.silent.clear()
   })
 })

@@ -11,7 +11,7 @@ import { backupsApartMs, erasureWaitMs } from '../config/erasure-settings.ts'
 import { tieringSettings } from '../config/tiering-settings.ts'
 import { asOneService, closingTogether } from '../io/lifetime.ts'
 import { backgroundIoOf } from '../log/disk/background-throttle.ts'
-import type { LogStore } from '../log/log-store.ts'
+import type { LogManager } from '../log/log-manager.ts'
 import type { LocalReplicas } from '../node/local-replicas.ts'
 import type { Node } from '../node/node.ts'
 import { ByteRateLimiter } from '../objects/byte-rate-limiter.ts'
@@ -43,7 +43,7 @@ export interface BackgroundServicesDeps {
   readonly settings: EngineSettings
   readonly hooks: EngineHooks
   readonly identity: NodeIdentity
-  readonly store: LogStore
+  readonly logManager: LogManager
   readonly replicas: LocalReplicas
   readonly storage: ClusterHealthDeps['storage'] & MinInsyncUpdaterDeps['storage']
   readonly topics: OpenTopicRegistry
@@ -79,10 +79,10 @@ export class BackgroundServices {
   readonly #deps: BackgroundServicesDeps
 
   constructor(deps: BackgroundServicesDeps) {
-    const { io, settings, hooks, store, replicas, storage, topics, node, others, propose, fail } = deps
+    const { io, settings, hooks, logManager, replicas, storage, topics, node, others, propose, fail } = deps
     const { clock, compute } = io
     const onEvent = (event: BrokerEvent) => hooks.onEvent?.(event)
-    const shared = { store, replicas, node, others, compute, propose, onEvent, fail }
+    const shared = { logManager, replicas, node, others, compute, propose, onEvent, fail }
     this.#deps = deps
     this.tiering = openTiering(deps)
     const corruptSegments = () => this.integrity.corruptReplicas().map(({ segment }) => segment)
@@ -108,8 +108,8 @@ export class BackgroundServices {
     })
     this.backups = new BackupService({
       ...io,
-      turns: backgroundIoOf(store),
-      files: () => [...store.filesNow(), ...replicas.staged.filesNow()],
+      turns: backgroundIoOf(logManager),
+      files: () => [...logManager.filesNow(), ...replicas.staged.filesNow()],
     })
     this.retention = new RetentionScheduler({
       clock,
@@ -123,7 +123,7 @@ export class BackgroundServices {
     this.pause = new RetentionPause({
       ...deps.pause,
       clock,
-      isNearlyFull: () => store.room.isFull || store.spaceMonitor.isNearlyFull,
+      isNearlyFull: () => logManager.room.isFull || logManager.spaceMonitor.isNearlyFull,
       node,
       fail,
     })
@@ -133,7 +133,7 @@ export class BackgroundServices {
       node,
       storage,
       others,
-      disks: store,
+      disks: logManager,
       waitsForStore,
       schemasBytesMax: settings.schemasBytesMax ?? Infinity,
       sharedConfigs: settings.sharedConfigs ?? [],
@@ -145,7 +145,14 @@ export class BackgroundServices {
       settings.erasure === undefined
         ? null
         : new Eraser({
-            ...{ clock, store, replicas, node, compute, rewriting, isAmidBackups, fail },
+            clock,
+            logManager,
+            replicas,
+            node,
+            compute,
+            rewriting,
+            isAmidBackups,
+            fail,
             settings: settings.erasure,
             compactor: this.compactor,
             topics: () => topics.all(),
@@ -274,7 +281,7 @@ function openTiering(deps: BackgroundServicesDeps): Tiering | null {
     node,
     propose,
     replicas,
-    logs: deps.store,
+    logs: deps.logManager,
     topics: () => topics.sorted(),
     others,
     report: event => hooks.onTiering?.(event),

@@ -5,7 +5,7 @@ import type { NodeId } from '../base/ids.ts'
 import type { InvariantViolation } from '../base/invariant.ts'
 import { withinBudget } from '../base/memory-budget.ts'
 import type { NodeIdentity } from '../cluster/identity.ts'
-import type { NodeRole } from '../cluster/state/record-tables.ts'
+import type { NodeRole } from '../cluster/state/record-schemas.ts'
 import type { CompactionSettings, ScrubSettings } from '../config/compaction-settings.ts'
 import type { ErasureSettings } from '../config/erasure-settings.ts'
 import type { SharedConfig } from '../config/shared-configs.ts'
@@ -20,7 +20,7 @@ import type { Random } from '../io/random.ts'
 import type { Volume } from '../io/volume.ts'
 import { commitPaceSettings } from '../log/journal/group-commit-policy.ts'
 import type { LogEvent } from '../log/log-hooks.ts'
-import type { LogStoreSettings } from '../log/log-store.ts'
+import type { LogManagerSettings } from '../log/log-manager.ts'
 import type { PeerMessage } from '../node/peer-messages.ts'
 import type { NodeSettings } from '../node/ports.ts'
 import type { BrokerEvent } from './api/events.ts'
@@ -47,7 +47,7 @@ export interface EngineIo {
 }
 
 export interface EngineSettings {
-  readonly log: LogStoreSettings
+  readonly log: LogManagerSettings
   /** Whether a queue's workers may run in this process. The next start must then know if this one has crashed. */
   readonly hostsWorkers?: boolean | undefined
   /** The interval between checks for retention and time-based rolls. */
@@ -119,7 +119,7 @@ export function nodeLogSettings(options: {
   readonly commitIntervalMs?: number
   /** If given, a commit waits only during a shortage of CPU time or of syncs. */
   readonly isCpuShort?: (() => boolean) | undefined
-}): LogStoreSettings {
+}): LogManagerSettings {
   const aheadBytes = Math.min(32 * mib, Math.floor(options.cacheBytes / 8))
   const fileBytes = Math.min(32 * mib, Math.max(4 * mib, Math.floor(options.journalBytes / 8 / 4096) * 4096))
   return {

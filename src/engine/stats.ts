@@ -1,6 +1,6 @@
 /** Statistics about a node's journal, cache and disk, for operators. Collecting them reads nothing from disk. */
 import type { Histogram } from '../base/histogram.ts'
-import type { LogStore, LogStoreSettings } from '../log/log-store.ts'
+import type { LogManager, LogManagerSettings } from '../log/log-manager.ts'
 import type { CompactionCounts, Compactor } from './compaction/compactor.ts'
 import type { ErasedThrough } from './eraser.ts'
 import type { IntegrityFigures } from './integrity/deps.ts'
@@ -44,13 +44,13 @@ export interface EngineFigures {
 }
 
 export function figuresOf(
-  store: LogStore,
-  settings: LogStoreSettings,
+  logManager: LogManager,
+  settings: LogManagerSettings,
   compactor: Pick<Compactor, 'counts' | 'backlog'>,
   integrity: IntegrityFigures,
   erasedThrough: ErasedThrough,
 ): EngineFigures {
-  const { journal, files, cache, reads, appended } = store
+  const { journal, files, cache, reads, appended } = logManager
   const { groups, entries, bytes, stalls, syncMs } = journal.stats
   return {
     journal: {
@@ -71,6 +71,6 @@ export function figuresOf(
     compactionBacklogBytes: compactor.backlog.bytes,
     integrity,
     erasedThrough,
-    isDiskFull: store.room.isFull,
+    isDiskFull: logManager.room.isFull,
   }
 }

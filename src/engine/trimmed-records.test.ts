@@ -104,7 +104,10 @@ test('erasing deleted records keeps producer state and aborted transactions, als
   await world.create(3)
   const batchOf = (producerId: number, baseSequence: number, value: string) =>
     buildBatch([{ value }], {
-      ...{ producerId, producerEpoch: 0, baseSequence, transactional: producerId !== 7 },
+      producerId,
+      producerEpoch: 0,
+      baseSequence,
+      transactional: producerId !== 7,
       baseTimestamp: world.time.nowMs(),
     })
   const abort = (producerId: number) =>

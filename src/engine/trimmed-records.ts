@@ -7,7 +7,7 @@ import { canWait, isFatal } from '../base/faults.ts'
 import type { Offset, SegmentId } from '../base/ids.ts'
 import { isDiskless, type Partition, type Segment } from '../chain/segment.ts'
 import type { ServiceLifetime } from '../io/lifetime.ts'
-import type { PartitionStore } from './api/storage.ts'
+import type { PartitionApi } from './api/storage.ts'
 import type { DueTrim } from './compaction/compactor.ts'
 import type { LedPartition } from './compaction/planner.ts'
 import { firstRecordOf, type TrimmerDeps, trimmedSegment } from './compaction/trimmer.ts'
@@ -59,7 +59,7 @@ export class TrimmedRecords {
   readonly #deps: TrimmerDeps
   readonly #lifetime: ServiceLifetime
   readonly #waitMs: number
-  readonly #progress = new WeakMap<PartitionStore, Progress>()
+  readonly #progress = new WeakMap<PartitionApi, Progress>()
   #unread: Unread[] = []
   #reading: Promise<void> | null = null
 
@@ -70,14 +70,14 @@ export class TrimmedRecords {
   }
 
   /** The time of the partition's oldest trim that earlier scans saw and that is not erased, or Infinity. */
-  sinceMsOf(partition: PartitionStore): number {
+  sinceMsOf(partition: PartitionApi): number {
     return this.#progress.get(partition)?.trims[0]?.sinceMs ?? none.sinceMs
   }
 
   /** Adds a partition to the scan. The previous scan saw every trim before `floorMs`. */
   note(scan: TrimScan, led: LedPartition, record: Partition, floorMs: number): void {
     const { topic, partition, id } = led
-    const { replicas, store } = this.#deps
+    const { replicas, logManager } = this.#deps
     // A coordinator erases its own log (`coordinator/state/outdated-contents.ts`).
     const segment = topic.internal ? null : trimmedSegment(record)
     if (segment === null) return void this.#progress.delete(partition)
@@ -93,7 +93,7 @@ export class TrimmedRecords {
     if (segment.sealReason === 'compaction' && progress.read !== segment.id)
       scan.unread.push({ ...led, segment, progress, isHere })
     // The wait spares the rewrite if later trims delete the whole segment.
-    if (segment.state === 'sealed' && sinceMs + this.#waitMs <= store.io.clock.monotonicMs())
+    if (segment.state === 'sealed' && sinceMs + this.#waitMs <= logManager.io.clock.monotonicMs())
       scan.due.push({ ...led, onErased: offset => advance(progress, offset) })
   }
 

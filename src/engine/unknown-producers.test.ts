@@ -14,7 +14,7 @@ import { EngineCluster } from '../broker/testing/engine-cluster.ts'
 import { clientOf, noCompute } from '../broker/testing/test-broker.ts'
 import { Producers } from '../broker/testing/transactional-producers.ts'
 import { isUploaded } from '../chain/segment.ts'
-import { later, type SegmentStore } from '../chain/store.ts'
+import { later, type SegmentStorage } from '../chain/storage.ts'
 import { brokerConfigs } from '../config/configs.ts'
 import { MemoryDisk } from '../io/testing/disk.ts'
 import { type SealBody, SealFile, writeSealFile } from '../log/segments/seal-file.ts'
@@ -75,7 +75,7 @@ async function check({ engine, partition }: TieredNode, producers: Producers): P
 
 async function rewriteSeal(engine: Engine, disk: MemoryDisk, index: number, change: Partial<SealBody>): Promise<void> {
   const { sealPath } = sealedCopies(engine)[index]!
-  const { descriptors } = partitionOf(engine).log.store
+  const { descriptors } = partitionOf(engine).log.logManager
   const seal = await SealFile.open(sealPath, descriptors)
   await writeSealFile(disk, sealPath, { ...seal.body, ...change }, [])
   await descriptors.forget(sealPath)
@@ -146,7 +146,8 @@ describe('a segment index (.seal) that lacks producer state', () => {
     const flushed = () => (other.topicByName('t') ? sealedCopies(other).filter(({ isFlushed }) => isFlushed) : [])
     await cluster.until('node 2 has all sealed segments', () => flushed().length === 4)
     for (const [index, replica] of flushed().entries()) {
-      const [own, source] = [(await replica.seal()).body, (await sealedCopies(engine)[index]!.seal()).body]
+      const own = (await replica.seal()).body
+      const source = (await sealedCopies(engine)[index]!.seal()).body
       assert.deepEqual([own.knowsProducers, own.aborted], [true, source.aborted])
     }
   })
@@ -159,9 +160,9 @@ describe('a segment index (.seal) that lacks producer state', () => {
     await writeHistory(engine)
     for (const index of [1, 2, 3]) await rewriteSeal(engine, disk, index, unknown)
     const { id, end } = sealedCopies(engine)[3]!
-    let told: ReturnType<SegmentStore['producersAtEnd']> = later
+    let told: ReturnType<SegmentStorage['producersAtEnd']> = later
     await until(() => {
-      told = engine.node.ports.store.producersAtEnd(id, end!, 0)
+      told = engine.node.ports.storage.producersAtEnd(id, end!, 0)
       return told !== later
     })
     const summary = (states: readonly { producerId: number; transactionStart: number }[]) =>

@@ -30,6 +30,8 @@ export function schemaKeyIn(record: Serialized, field: 'key' | 'value'): SchemaK
 export function framedIn(record: Serialized, field: 'key' | 'value'): Framed | null {
   const schema = schemaKeyIn(record, field)
   if (schema === null) return null
-  const [data, header, at] = [record[field] as Buffer, headerOf(record, field), typeof schema === 'string' ? 17 : 5]
+  const data = record[field] as Buffer
+  const header = headerOf(record, field)
+  const at = typeof schema === 'string' ? 17 : 5
   return { schema, bytes: header ? Buffer.concat([header.subarray(at), data]) : data.subarray(at) }
 }

@@ -245,8 +245,14 @@ describe('a link from a compacted topic', () => {
     assert.deepEqual(records, [...wanted, '85 7 new=new'])
     assert.equal(batches[5]?.readBigInt64BE(35), 1_700_000_000_123_456_789n)
     const verification = new Verification({
-      ...{ ...w.waiting, source: w.copier().source, target: w.target, codecs: messageCodecs, ignoredConfigs: [] },
-      ...{ hasTopic: () => true, hasGroup: () => true, onBytes() {} },
+      ...w.waiting,
+      source: w.copier().source,
+      target: w.target,
+      codecs: messageCodecs,
+      ignoredConfigs: [],
+      hasTopic: () => true,
+      hasGroup: () => true,
+      onBytes() {},
       onFinding: ({ text }) => assert.fail(text),
     })
     await verification.run()
@@ -302,7 +308,8 @@ it('a link copies the configs that a Redpanda topic inherits, and translates val
   await w.copy(log)
   const { configs, settings } = w.topic()
   assert.partialDeepStrictEqual(Object.fromEntries(configs), inherited)
-  const [deleteRetentionMs, segmentMs] = [1000 * 365 * 86_400_000, Number.MAX_SAFE_INTEGER]
+  const deleteRetentionMs = 1000 * 365 * 86_400_000
+  const segmentMs = Number.MAX_SAFE_INTEGER
   assert.partialDeepStrictEqual(settings, { deletesOld: false, deleteRetentionMs, segmentMs })
   assert.deepEqual([configs.has('min.cleanable.dirty.ratio'), w.reports], [false, []])
 })

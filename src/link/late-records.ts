@@ -34,7 +34,9 @@ export async function lateRecordsIn(
   const late = new Map<PartitionCopy, string>()
   await forEachConcurrently(partitionsAtOnce, originals, async original => {
     const { name } = original
-    const [copy, end, copiedEnd = 0] = [copies.get(name), ends.get(original), copiedEnds.get(name)]
+    const copy = copies.get(name)
+    const end = ends.get(original)
+    const copiedEnd = copiedEnds.get(name) ?? 0
     if (end === undefined) throw new LinkError(`the source does not return the end of ${name}`)
     if (copiedEnd < 0) throw new LinkError(`the target does not return the end of ${name}`)
     const from = copy === undefined ? 0 : await endBeforeAborts(target, copy, 0, copiedEnd)

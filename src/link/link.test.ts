@@ -168,7 +168,8 @@ describe('a link from another cluster', () => {
       permissionType: 3,
     }
     await w.member().ask(apis.createAcls, 3, { creations: [{ ...acl, principal: 'User:writer' }] })
-    const [writer, place] = [{ principal: 'User:writer' }, { topicId: w.topic().id, partition: 0 }]
+    const writer = { principal: 'User:writer' }
+    const place = { topicId: w.topic().id, partition: 0 }
     const { ask } = w.member()
     const topics = [{ name: 't', sourceTopicId: place.topicId, partitions: 9, configs: [] }]
     const link = { sourceClusterId: 'x', creates: true, replicationFactor: -1, ownConfigs: [], topics }

@@ -1,6 +1,7 @@
 /** Chooses the configs of a source's topic that its copy gets. */
 import { configSources } from '../broker/admin/described-configs.ts'
-import { listItems, topicDefinition } from '../config/configs.ts'
+import { topicDefinition } from '../config/config-definitions.ts'
+import { listItems } from '../config/config-values.ts'
 
 export interface Config {
   readonly name: string

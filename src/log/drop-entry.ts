@@ -35,7 +35,7 @@ export class DropJournalEntry implements Pinned {
   placed(file: JournalFile): void {
     this.file = file
     file.pins++
-    this.#log.store.dropped.add(this)
+    this.#log.logManager.dropped.add(this)
   }
 
   unpin(): void {
@@ -45,7 +45,7 @@ export class DropJournalEntry implements Pinned {
 
   gone(): void {
     this.unpin()
-    this.#log.store.dropped.delete(this)
+    this.#log.logManager.dropped.delete(this)
   }
 
   /**
@@ -64,11 +64,11 @@ export class DropJournalEntry implements Pinned {
   #hurry(): void {
     if (this.#isHurried) return
     this.#isHurried = true
-    const { store } = this.#log
+    const { logManager } = this.#log
     this.#log.removeReplica(this.#replica).then(
       () => {
         this.gone()
-        store.flusher.kick()
+        logManager.flusher.kick()
       },
       // If the deletion of the replica's files fails, the regular delayed deletion tries again.
       () => {},

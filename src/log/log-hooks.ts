@@ -1,9 +1,9 @@
-/** The callbacks and events through which the log store reaches its owner. */
+/** The callbacks and events through which the log manager reaches its owner. */
 import type { TidelogError } from '../base/errors.ts'
+import type { JournalFindings } from './crash-recovery/journal-findings.ts'
 import type { MonitoredDisk } from './disk/disk-space-monitor.ts'
-import type { JournalFindings } from './recovery/journal-findings.ts'
 
-/** Events of the log store that are reported to the operator. */
+/** Events of the log manager that are reported to the operator. */
 export type LogEvent =
   | { readonly event: 'recovered'; readonly groups: number; readonly batches: number; readonly torn: boolean }
   | { readonly event: 'damage'; readonly what: string }
@@ -20,7 +20,7 @@ export type LogEvent =
       readonly of: MonitoredDisk
     }
 
-export interface LogStoreHooks {
+export interface LogManagerHooks {
   readonly report: (event: LogEvent) => void
   /** Stops the process, because the disk can no longer be trusted. */
   readonly fail: (error: TidelogError) => void

@@ -10,7 +10,7 @@ import { BackgroundWriteThrottle, pieceBytes } from './disk/background-throttle.
 import { removePartitionFolder } from './flushing/partition-files.ts'
 import { batchesSince } from './reading/batch-lookup.ts'
 import { Gate, rest, turn, until } from './testing/journal.ts'
-import { Chain, smallStore, storedAt, TestPartition, testBatch } from './testing/log.ts'
+import { Chain, smallManager, storedAt, TestPartition, testBatch } from './testing/log.ts'
 
 describe('an append', () => {
   it('gets the next offsets and the leader epoch, and is read back byte for byte', async () => {
@@ -188,7 +188,7 @@ describe('a search by time', () => {
   it('returns every batch intact while the batches are flushed and evicted', async () => {
     for (const flushAt of [0, 1, 5, 20]) {
       const t = await TestPartition.fresh({
-        settings: { cacheBytes: 256 * 1024, journal: { ...smallStore.journal, bytesMax: 8 << 20 } },
+        settings: { cacheBytes: 256 * 1024, journal: { ...smallManager.journal, bytesMax: 8 << 20 } },
       })
       for (let i = 0; i < 60; i++) await t.acknowledged(testBatch({ timestampMs: i, fill: 900, text: `${i}` }))
       await t.log.flush.flushNext(20_000)
@@ -231,10 +231,10 @@ describe('dropping a partition', () => {
     await rest()
     assert.equal(answered, 3, 'nobody waits for ever')
     assert.ok(t.log.isGone)
-    assert.equal(t.store.cache.unflushedBytes, 0)
+    assert.equal(t.logManager.cache.unflushedBytes, 0)
     assert.deepEqual(
-      t.store.files.live.map(file => file.pins),
-      t.store.files.live.map(() => 0),
+      t.logManager.files.live.map(file => file.pins),
+      t.logManager.files.live.map(() => 0),
     )
     assert.deepEqual(t.disk.files.walk('topics'), [])
     assert.deepEqual([t.failures, t.disk.violations], [[], []])
@@ -287,7 +287,7 @@ describe('dropping a partition', () => {
     await t.flush()
     t.disk.files.poke(`${t.log.folder}/notes.txt`, Buffer.from('mine'))
     await t.drop(t.log.replicas)
-    await removePartitionFolder(t.store, t.log.folder)
+    await removePartitionFolder(t.logManager, t.log.folder)
     assert.deepEqual(t.disk.files.walk('topics'), [`${t.log.folder}/notes.txt`])
   })
 })

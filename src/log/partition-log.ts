@@ -1,7 +1,7 @@
 /**
  * One partition's log on this disk: this node's replicas of the partition's segments. The replication state machine in
  * `chain/` writes them (`replicas.ts`) and reports how far they are committed. The metadata sets the log start offset.
- * The layers above use only this class and `LogStore`.
+ * The layers above use only this class and `LogManager`.
  *
  * Lifecycle: created by `recover` (once, after the journal replay) or `empty`. Replicas are then opened, appended to,
  * sealed and dropped, and `log/flushing/partition-flush.ts` writes their files.
@@ -10,16 +10,16 @@ import type { BufferPool } from '../base/buffer-pool.ts'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import { transactionPart } from '../wire/control-batch.ts'
+import { recoverLog } from './crash-recovery/recovery.ts'
 import { cacheFolder, folderOfPartition, segmentPath } from './disk/paths.ts'
 import type { DurableWriteTracker } from './durable-write-tracker.ts'
 import { type FileNow, replicaFilesNow } from './files-now.ts'
 import { CheckpointJournalEntry } from './flushing/checkpoint-entry.ts'
 import { PartitionFiles } from './flushing/partition-files.ts'
 import { PartitionFlusher } from './flushing/partition-flush.ts'
-import type { LogStore } from './log-store.ts'
-import { noteBatch, type ProducerState, type ProducerTable, tableOf } from './producers/producers.ts'
+import type { LogManager } from './log-manager.ts'
+import { byProducerId, noteBatch, type ProducerState, type ProducerStates } from './producers/producers.ts'
 import { type FileRead, readFile, readSegment, type SegmentRead, type SegmentReadRequest } from './reading/read.ts'
-import { recoverPartition } from './recovery/recovery.ts'
 import type { BatchOwner } from './segments/batches-in-memory.ts'
 import { gapBytesMax } from './segments/scan.ts'
 import type { BatchBoundary } from './segments/segment-index.ts'
@@ -28,7 +28,7 @@ import { type ReplicaRecord, SegmentReplica } from './segments/segment-replica.t
 import { type SegmentSummary, segmentSummary, summaryOfFile } from './segments/segment-summary.ts'
 
 export interface PartitionLogOptions {
-  readonly store: LogStore
+  readonly logManager: LogManager
   readonly topicId: TopicId
   readonly index: number
   readonly indexIntervalBytes: () => number
@@ -52,14 +52,14 @@ export interface ReadRequest {
 }
 
 export class PartitionLog implements BatchOwner<SegmentReplica> {
-  readonly store: LogStore
+  readonly logManager: LogManager
   readonly topicId: TopicId
   readonly index: number
   readonly folder: string
   readonly options: PartitionLogOptions
   /**
    * True for `__consumer_offsets`. Groups can join and commit even when the disk is full, within the limits of
-   * `LogStore.hasRoom`.
+   * `LogManager.hasRoom`.
    */
   hasCommits = false
   /**
@@ -79,7 +79,7 @@ export class PartitionLog implements BatchOwner<SegmentReplica> {
   #highWatermark: Offset
 
   private constructor(options: PartitionLogOptions, replicas: SegmentReplica[] = [], logStartOffset = 0 as Offset) {
-    this.store = options.store
+    this.logManager = options.logManager
     this.topicId = options.topicId
     this.index = options.index
     this.options = options
@@ -99,9 +99,9 @@ export class PartitionLog implements BatchOwner<SegmentReplica> {
     logStartOffset: Offset,
     names: ReadonlySet<string>,
   ): Promise<PartitionLog> {
-    const recovered = await recoverPartition(options, records, logStartOffset, names)
+    const recovered = await recoverLog(options, records, logStartOffset, names)
     const log = new PartitionLog(options, recovered.replicas, logStartOffset)
-    options.store.register(log)
+    options.logManager.register(log)
     await recovered.load(log)
     log.flush.request()
     return log
@@ -110,13 +110,13 @@ export class PartitionLog implements BatchOwner<SegmentReplica> {
   /** Creates the log of a partition that has nothing on this disk yet. */
   static empty(options: PartitionLogOptions): PartitionLog {
     const log = new PartitionLog(options)
-    options.store.register(log)
+    options.logManager.register(log)
     return log
   }
 
   /** Created on first use, because the batches of a low-traffic partition stay in the journal for a long time. */
   get files(): PartitionFiles {
-    this.#madeFiles ??= new PartitionFiles(this.store, this.folder)
+    this.#madeFiles ??= new PartitionFiles(this.logManager, this.folder)
     return this.#madeFiles
   }
 
@@ -138,15 +138,15 @@ export class PartitionLog implements BatchOwner<SegmentReplica> {
 
   /** Whether a batch of `bytes` can be accepted now. `onRoom` signals when to try again. */
   hasRoom(bytes: number): boolean {
-    return this.store.hasRoom(bytes, this.hasCommits)
+    return this.logManager.hasRoom(bytes, this.hasCommits)
   }
 
   get isDiskFull(): boolean {
-    return this.store.isDiskFull
+    return this.logManager.isDiskFull
   }
 
   onRoom(waiter: () => void): () => void {
-    return this.store.onRoom(waiter)
+    return this.logManager.onRoom(waiter)
   }
 
   batchWritten(batch: BatchInMemory): void {
@@ -160,10 +160,10 @@ export class PartitionLog implements BatchOwner<SegmentReplica> {
       replica.settle(batch)
       replica.noteReadable(batch)
       // If the batch was committed before it became durable here, nothing else would notify the flusher.
-      if (batch.end <= this.#highWatermark || replica.end !== null) this.store.flusher.add(this.flush)
+      if (batch.end <= this.#highWatermark || replica.end !== null) this.logManager.flusher.add(this.flush)
     }
     const { writes } = this.options
-    const { straight } = this.store
+    const { straight } = this.logManager
     // Batches that bypass the journal take longer, and other writes must not wait for them.
     const isEarly = batch.isCommit || straight.hasReordered
     if (isEarly && !batch.isCut && !replica.isDropped) writes.doneBeforeOthers(batch)
@@ -174,20 +174,20 @@ export class PartitionLog implements BatchOwner<SegmentReplica> {
   /** Releases a batch that will never be flushed. */
   letGo(batch: BatchInMemory): void {
     batch.unpin()
-    if (!batch.replica.isCache) this.store.eraser.noteReleased()
-    this.store.cache.dropUnflushed(batch.cached)
+    if (!batch.replica.isCache) this.logManager.eraser.noteReleased()
+    this.logManager.cache.dropUnflushed(batch.cached)
   }
 
   /** Reads whole batches of one replica, all below `limit`. */
   readReplica(replica: SegmentReplica, request: ReadRequest, limit: Offset): SegmentRead | Promise<SegmentRead> {
-    const read = readSegment(replica, this.store, { ...request, limit })
+    const read = readSegment(replica, this.logManager, { ...request, limit })
     if (!(read instanceof Promise)) return read
     replica.beginRead()
     return read.finally(() => {
       replica.endRead()
       if (replica.index !== null || replica.longestScanBytes <= gapBytesMax) return
       const intervalBytes = this.options.indexIntervalBytes()
-      if (replica.longestScanBytes > intervalBytes) this.store.sealFiller.add(replica, intervalBytes)
+      if (replica.longestScanBytes > intervalBytes) this.logManager.sealFiller.add(replica, intervalBytes)
     })
   }
 
@@ -203,7 +203,12 @@ export class PartitionLog implements BatchOwner<SegmentReplica> {
   ): Promise<FileRead> {
     replica.beginRead()
     try {
-      return await readFile(replica, { descriptors: this.store.descriptors, readBuffers: buffers }, request, border)
+      return await readFile(
+        replica,
+        { descriptors: this.logManager.descriptors, readBuffers: buffers },
+        request,
+        border,
+      )
     } finally {
       replica.endRead()
     }
@@ -224,11 +229,11 @@ export class PartitionLog implements BatchOwner<SegmentReplica> {
     return this.#replicas[low] ?? null
   }
 
-  newReplica(record: ReplicaRecord, producers: ProducerTable | null): SegmentReplica {
+  newReplica(record: ReplicaRecord, producers: ProducerStates | null): SegmentReplica {
     return new SegmentReplica({
       record,
       path: segmentPath(record.isCache === true ? cacheFolder : this.folder, record),
-      descriptors: this.store.descriptors,
+      descriptors: this.logManager.descriptors,
       indexIntervalBytes: this.options.indexIntervalBytes(),
       producers,
     })
@@ -251,7 +256,7 @@ export class PartitionLog implements BatchOwner<SegmentReplica> {
   forgetReplica(replica: SegmentReplica): void {
     replica.isDropped = true
     replica.leaveBudgets()
-    if (!replica.isCache && !replica.isBlank) this.store.eraser.noteReleased()
+    if (!replica.isCache && !replica.isBlank) this.logManager.eraser.noteReleased()
     this.#replicas = this.#replicas.filter(one => one !== replica)
     this.#doneCount = 0
     this.#leaving.set(replica, null)
@@ -259,7 +264,7 @@ export class PartitionLog implements BatchOwner<SegmentReplica> {
       // Batches that are still in flight are released when the journal has synced them.
       if (batch.end <= replica.durableEnd) this.letGo(batch)
     }
-    this.store.straight.forget(replica)
+    this.logManager.straight.forget(replica)
   }
 
   /**
@@ -279,7 +284,7 @@ export class PartitionLog implements BatchOwner<SegmentReplica> {
       return
     }
     const producers = [...heir.producers.values()]
-    this.store.journal.append(new CheckpointJournalEntry(heir, producers, { allProducers: true, durable }))
+    this.logManager.journal.append(new CheckpointJournalEntry(heir, producers, { allProducers: true, durable }))
   }
 
   /**
@@ -346,7 +351,7 @@ export class PartitionLog implements BatchOwner<SegmentReplica> {
   async summaryOf(replica: SegmentReplica, end: Offset): Promise<SegmentSummary | null> {
     return replica.holding(async () => {
       if (replica.isFlushed) await replica.seal()
-      return segmentSummary(replica, end) ?? summaryOfFile(replica, this.store.descriptors, end)
+      return segmentSummary(replica, end) ?? summaryOfFile(replica, this.logManager.descriptors, end)
     })
   }
 
@@ -362,8 +367,8 @@ export class PartitionLog implements BatchOwner<SegmentReplica> {
   /** The producer state after the replica's batches up to `to`. Null if the state at the segment's base is unknown. */
   producersOf(replica: SegmentReplica, to = replica.nextOffset): readonly ProducerState[] | null {
     if (replica.producers === null) return null
-    const producers = tableOf(replica.producers.values())
-    const nowMs = this.store.io.clock.nowMs()
+    const producers = byProducerId(replica.producers.values())
+    const nowMs = this.logManager.io.clock.nowMs()
     for (const { header, base, end, body } of replica.batches.unflushed()) {
       if (end <= to) noteBatch(producers, header, base, end, nowMs, transactionPart(header, body))
     }
@@ -374,7 +379,7 @@ export class PartitionLog implements BatchOwner<SegmentReplica> {
   async saveProgress(replica: SegmentReplica): Promise<void> {
     const producers = [...(replica.producers?.values() ?? [])]
     await new Promise<void>(durable =>
-      this.store.journal.append(new CheckpointJournalEntry(replica, producers, { durable })),
+      this.logManager.journal.append(new CheckpointJournalEntry(replica, producers, { durable })),
     )
   }
 

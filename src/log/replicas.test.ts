@@ -6,7 +6,7 @@ import { readBatchHeader, stampBatch } from '../wire/record-batch.ts'
 import { replicaRows } from './flushing/checkpoint-entry.ts'
 import type { SegmentReplica } from './segments/segment-replica.ts'
 import { rest, until } from './testing/journal.ts'
-import { smallStore, TestPartition, testBatch } from './testing/log.ts'
+import { smallManager, TestPartition, testBatch } from './testing/log.ts'
 import { Copies, producer } from './testing/replicas.ts'
 
 describe('segment replicas', () => {
@@ -41,7 +41,7 @@ describe('segment replicas', () => {
       'it was given up',
     )
     assert.deepEqual(next.damage, [])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('know their leader epoch after a restart, even if only the segment file has batches', async () => {
@@ -54,7 +54,7 @@ describe('segment replicas', () => {
     const next = await first.restart()
     assert.deepEqual([one.leaderEpoch, next.copy(1).leaderEpoch], [7, 7])
     assert.deepEqual(await next.offsets(next.copy(1)), [0])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('recover their batches, epochs, fencing and producer state using only the local disk', async () => {
@@ -73,7 +73,7 @@ describe('segment replicas', () => {
     const { epoch, fenceEpoch, leaderEpoch, sealedEnd, producersAtBase } = next.copy(1).facts ?? assert.fail()
     assert.deepEqual([epoch, fenceEpoch, leaderEpoch, sealedEnd, producersAtBase], [1, 9, 3, null, [producer]])
     assert.deepEqual([next.copy(5).facts?.epoch, next.copy(5).facts?.producersAtBase], [6, [producer]])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('append at the truncation offset after a truncation, and stay truncated after a restart', async () => {
@@ -91,7 +91,7 @@ describe('segment replicas', () => {
       assert.deepEqual(await next.offsets(next.copy(1)), [0, 1, 2])
       assert.equal(next.copy(1).nextOffset, 7)
       assert.deepEqual(next.damage, [])
-      await next.store.close()
+      await next.logManager.close()
     }
   })
 
@@ -105,7 +105,7 @@ describe('segment replicas', () => {
     first.cut(one, 3)
     const next = await first.restart()
     assert.deepEqual(await next.offsets(next.copy(1)), [0, 1, 2])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('get an index file (.seal) once sealed and flushed, and leave the checkpoint table', async () => {
@@ -119,7 +119,7 @@ describe('segment replicas', () => {
     assert.deepEqual([body.end, body.knowsProducers, body.producersAtBase], [3, true, [producer]])
     assert.equal(body.producers[0]?.batches.length, 3)
     assert.equal(replicaRows(first.log).length, 0)
-    await first.store.close()
+    await first.logManager.close()
   })
 
   it('get their index file (.seal) even if an older segment is still open', async () => {
@@ -133,7 +133,7 @@ describe('segment replicas', () => {
     assert.ok(first.log.flush.needsFlush, 'the flusher is told')
     await first.flush()
     assert.deepEqual([two.isFlushed, first.log.flush.needsFlush], [true, false])
-    await first.store.close()
+    await first.logManager.close()
   })
 
   it('stay dropped after a restart, and a new replica of the same segment can begin', async () => {
@@ -154,7 +154,7 @@ describe('segment replicas', () => {
     void next.drop(next.copy(1))
     const last = await next.restart()
     assert.deepEqual(last.log.replicas, [])
-    await last.store.close()
+    await last.logManager.close()
   })
 
   it('keep their files when those of an earlier replica of the segment are deleted late', async () => {
@@ -169,11 +169,11 @@ describe('segment replicas', () => {
     await first.flush()
     assert.ok(again.isFlushed)
     await remove()
-    const names = await first.store.io.disk.list(first.log.folder)
+    const names = await first.logManager.io.disk.list(first.log.folder)
     assert.deepEqual(names.toSorted(), ['00000000000000000000.1.log', '00000000000000000000.1.seal'])
     const next = await first.restart()
     assert.deepEqual(next.damage, [])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('do not adopt the file of an earlier replica whose deletion was interrupted', async () => {
@@ -188,7 +188,7 @@ describe('segment replicas', () => {
     assert.deepEqual(await next.offsets(next.copy(1)), [0])
     assert.equal(next.copy(1).nextOffset, 9)
     assert.deepEqual(next.damage, [])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('that are sealed do not adopt any files that a crash left of an earlier replica', async () => {
@@ -207,7 +207,7 @@ describe('segment replicas', () => {
       await first.settled()
       for (const ending of ['log', 'seal']) {
         if (!left.includes(ending))
-          await first.store.io.disk.remove(`${first.log.folder}/00000000000000000000.1.${ending}`)
+          await first.logManager.io.disk.remove(`${first.log.folder}/00000000000000000000.1.${ending}`)
       }
       const next = await first.restart()
       assert.deepEqual(await next.offsets(next.copy(1)), [0], `with the former ${left}`)
@@ -215,7 +215,7 @@ describe('segment replicas', () => {
       await next.flush()
       const last = await next.restart()
       assert.deepEqual([await last.offsets(last.copy(1)), last.copy(1).end, last.damage], [[0], 9, []])
-      await last.store.close()
+      await last.logManager.close()
     }
   })
 
@@ -242,10 +242,10 @@ describe('segment replicas', () => {
       if (i % 10 === 9) await first.flush()
     }
     await first.flush()
-    const { live } = first.store.files
-    while (first.store.files.freeable() > 1) {
-      delete (first.store.flusher as { kick?: unknown }).kick
-      first.store.flusher.kick()
+    const { live } = first.logManager.files
+    while (first.logManager.files.freeable() > 1) {
+      delete (first.logManager.flusher as { kick?: unknown }).kick
+      first.logManager.flusher.kick()
       await rest()
     }
     assert.ok((live[0]?.seq ?? 0) > 1, 'the oldest journal files are gone')
@@ -253,7 +253,7 @@ describe('segment replicas', () => {
     assert.equal(next.copy(1).nextOffset, 200)
     assert.deepEqual([next.copy(2).base, next.copy(2).facts?.fenceEpoch], [50, 8])
     assert.deepEqual(next.damage, [])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('survive the deletion of old journal files even if a later segment was sealed first', async () => {
@@ -271,16 +271,16 @@ describe('segment replicas', () => {
       first.append(three, testBatch({ fill: 500 }))
       if (i % 10 === 9) await first.flush()
     }
-    delete (first.store.flusher as { kick?: unknown }).kick
-    while (first.store.files.freeable() > 1) {
-      first.store.flusher.kick()
+    delete (first.logManager.flusher as { kick?: unknown }).kick
+    while (first.logManager.files.freeable() > 1) {
+      first.logManager.flusher.kick()
       await rest()
     }
     const next = await first.restart()
     assert.deepEqual(next.damage, [])
     assert.deepEqual([next.copy(1).nextOffset, next.copy(1).facts.fenceEpoch], [3, 7])
     assert.deepEqual(await next.offsets(next.copy(1)), [0, 1, 2])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('flush batches automatically that were committed before they were durable on this disk', async () => {
@@ -290,12 +290,12 @@ describe('segment replicas', () => {
     first.log.advanceTo(1 as Offset)
     // The flusher looks at it before it is durable, and finds nothing to do.
     assert.equal(await first.log.flush.flushNext(1 << 20), false)
-    first.store.flusher.remove(first.log.flush)
+    first.logManager.flusher.remove(first.log.flush)
     await first.settled()
-    delete (first.store.flusher as { kick?: unknown }).kick
-    first.store.flusher.hurry()
+    delete (first.logManager.flusher as { kick?: unknown }).kick
+    first.logManager.flusher.hurry()
     await until(() => one.progress.flushedEnd === 1, 'the flush')
-    await first.store.close()
+    await first.logManager.close()
   })
 
   it('of a formerly standalone broker each keep their own producer state', async () => {
@@ -304,9 +304,9 @@ describe('segment replicas', () => {
     await alone.acknowledged(batch)
     await alone.roll()
     await alone.acknowledged(testBatch())
-    const member = { journal: { ...smallStore.journal, recordsReplicas: true } }
+    const member = { journal: { ...smallManager.journal, recordsReplicas: true } }
     const joined = await alone.restart({ settings: member })
-    await joined.store.adoptReplicas()
+    await joined.logManager.adoptReplicas()
     const [sealed, open] = joined.log.replicas as [SegmentReplica, SegmentReplica]
     await joined.drop([sealed])
     await joined.settled()
@@ -316,6 +316,6 @@ describe('segment replicas', () => {
       known?.map(({ producerId }) => producerId),
       [5],
     )
-    await next.store.close()
+    await next.logManager.close()
   })
 })

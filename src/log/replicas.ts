@@ -7,13 +7,13 @@ import type { LeaderEpoch, Offset, SegmentId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import type { Rope } from '../base/rope.ts'
 import { type BatchHeader, stampBatch } from '../wire/record-batch.ts'
+import type { FoundReplica } from './crash-recovery/found-segment.ts'
 import { DropJournalEntry } from './drop-entry.ts'
 import { CheckpointJournalEntry } from './flushing/checkpoint-entry.ts'
 import { entryKinds } from './journal/journal-format.ts'
-import type { LogStore } from './log-store.ts'
+import type { LogManager } from './log-manager.ts'
 import type { PartitionLog } from './partition-log.ts'
-import { type ProducerState, tableOf } from './producers/producers.ts'
-import type { FoundReplica } from './recovery/found-segment.ts'
+import { byProducerId, type ProducerState } from './producers/producers.ts'
 import { CachedBatch } from './segments/batches-in-memory.ts'
 import { encodeDrop, encodeReplica, type ReplicaFacts, ReplicaJournalEntry } from './segments/replica-facts.ts'
 import type { BatchInMemory, SegmentReplica } from './segments/segment-replica.ts'
@@ -42,7 +42,7 @@ export function openReplica(log: PartitionLog, begun: NewReplica, write: number)
     leaderEpoch,
     sealedEnd: null,
     producersAtBase: producers,
-    isOnDisk: log.store.recordsReplicas,
+    isOnDisk: log.logManager.recordsReplicas,
   }
   const record = {
     id,
@@ -50,19 +50,19 @@ export function openReplica(log: PartitionLog, begun: NewReplica, write: number)
     end: null,
     state: 'open' as const,
     leaderEpoch: leaderEpoch as LeaderEpoch,
-    createdAtMs: log.store.io.clock.nowMs(),
+    createdAtMs: log.logManager.io.clock.nowMs(),
     bytes: 0,
     maxTimestamp: -1,
     facts,
     isCache,
   }
-  const replica = log.newReplica(record, producers === null ? null : tableOf(producers))
+  const replica = log.newReplica(record, producers === null ? null : byProducerId(producers))
   log.insert(replica)
   replica.isOpening = true
   replica.isBlank = true
   journalIfRecorded(log, replica, entryKinds.copy, base, write, encodeReplica(facts), false, () => {
     replica.isOpening = false
-    if (log.store.straight.has(replica)) log.store.straight.check()
+    if (log.logManager.straight.has(replica)) log.logManager.straight.check()
   })
   return replica
 }
@@ -76,11 +76,11 @@ export function updateReplica(
 ): void {
   const before = replica.facts
   if (producers !== null && replica.producers === null && replica.progress.flushedEnd === replica.base) {
-    replica.producers = tableOf(producers)
+    replica.producers = byProducerId(producers)
     replica.trackTransactions()
     // A node that does not record replicas in its journal writes the producer state as a checkpoint, before any batch.
-    if (!log.store.recordsReplicas && !replica.isCache && producers.length > 0)
-      log.store.journal.append(new CheckpointJournalEntry(replica, producers, { allProducers: true }))
+    if (!log.logManager.recordsReplicas && !replica.isCache && producers.length > 0)
+      log.logManager.journal.append(new CheckpointJournalEntry(replica, producers, { allProducers: true }))
   }
   // Do not record the producer state once the file has batches: the next start would assume that the replica has
   // tracked its aborted transactions.
@@ -112,17 +112,17 @@ export function appendToReplica(
   if (replica.leaderEpoch < 0) replica.leaderEpoch = header.leaderEpoch as LeaderEpoch
   if (header.baseOffset !== base || header.leaderEpoch !== replica.leaderEpoch)
     stampBatch(bytes, base, replica.leaderEpoch)
-  const batch = new CachedBatch(log, replica, header, base, log.store.cache.admit(bytes))
+  const batch = new CachedBatch(log, replica, header, base, log.logManager.cache.admit(bytes))
   batch.write = write
   batch.mayWait = mayWait
   replica.add(batch)
   if (replica.isCache) {
-    log.store.cacheCopyBytes += bytes.length
+    log.logManager.cacheCopyBytes += bytes.length
     replica.settle(batch)
     replica.noteReadable(batch)
     // A cache copy is not a replica, so nothing waits for this write and no notification is needed.
     log.options.writes.done(write)
-  } else if (!log.store.straight.take(log, replica, batch)) log.store.journal.append(batch)
+  } else if (!log.logManager.straight.take(log, replica, batch)) log.logManager.journal.append(batch)
   return batch
 }
 
@@ -138,7 +138,7 @@ export function markReplica(log: PartitionLog, replica: SegmentReplica, isRelaxe
 export function truncateReplica(log: PartitionLog, replica: SegmentReplica, end: Offset, write: number): void {
   const isBehindBatches = !isFullyDurable(replica)
   const durableEnd = replica.durableEnd
-  const isInFile = replica.held.end > end || log.store.straight.has(replica)
+  const isInFile = replica.held.end > end || log.logManager.straight.has(replica)
   for (const batch of replica.cut(end)) {
     batch.isCut = true
     if (batch.end <= durableEnd) log.letGo(batch)
@@ -157,7 +157,7 @@ export function sealReplica(log: PartitionLog, replica: SegmentReplica, end: Off
   replica.end = end
   replica.isBlank = false
   updateFacts(log, replica, { sealedEnd: end }, write)
-  log.store.flusher.add(log.flush)
+  log.logManager.flusher.add(log.flush)
 }
 
 /**
@@ -178,7 +178,7 @@ export function dropReplica(
     isDurable(() => log.removeReplica(replica))
     return
   }
-  if (!log.store.recordsReplicas) {
+  if (!log.logManager.recordsReplicas) {
     log.options.writes.skip(write)
     log.inheritProducers(replica, () => isDurable(() => log.removeReplica(replica)))
     return
@@ -204,9 +204,9 @@ export function dropReplica(
  * Drops a replica that recovery found in the journal or checkpoint table but that has no files, so that later starts do
  * not find it again.
  */
-export function dropFoundReplica(store: LogStore, { id, base, topicId, partition }: FoundReplica): void {
-  store.findings.discardFound(id)
-  store.journal.append(
+export function dropFoundReplica(logManager: LogManager, { id, base, topicId, partition }: FoundReplica): void {
+  logManager.findings.discardFound(id)
+  logManager.journal.append(
     new ReplicaJournalEntry({
       kind: entryKinds.drop,
       replica: { id, base },
@@ -249,7 +249,7 @@ function journalIfRecorded(
   isBehindBatches = false,
   isDurable = () => {},
 ): void {
-  if (!log.store.recordsReplicas || replica.isCache) {
+  if (!log.logManager.recordsReplicas || replica.isCache) {
     log.options.writes.skip(write)
     isDurable()
     return
@@ -286,5 +286,8 @@ function journalReplicaEntry(
     said.durable()
   }
   const isCommit = replica.goesWithCommits(log.hasCommits)
-  log.store.straight.say(replica, new ReplicaJournalEntry({ ...said, replica, isBehindBatches, isCommit, durable }))
+  log.logManager.straight.say(
+    replica,
+    new ReplicaJournalEntry({ ...said, replica, isBehindBatches, isCommit, durable }),
+  )
 }

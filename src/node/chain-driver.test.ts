@@ -48,7 +48,7 @@ function begin(...restored: RestoredSegment[]) {
   const unknown: string[] = []
   const ports = {
     clock: new ManualClock(),
-    store: {
+    storage: {
       write: (_: number, { kind, segment }: { kind: string; segment: number }) => done.push(`${kind} ${segment}`),
     },
     hooks: { onUnknown: (partitions: PartitionId[]) => unknown.push(...partitions.map(({ topicId }) => topicId)) },

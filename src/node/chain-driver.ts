@@ -188,7 +188,7 @@ export class ChainDriver {
     }
     if (channel !== 'data') this.#ports.network.send(to, channel, { type: 'chain', message })
     else if (message.type === 'commits' && !this.#hasRacks) this.#heldMessages.ride(to, message)
-    else this.#heldMessages.send(to, message, this.#ports.store.isPaced === true)
+    else this.#heldMessages.send(to, message, this.#ports.storage.isPaced === true)
   }
 
   /** Sends each node the acknowledgements of one sync in one message. Returns the other effects. */
@@ -267,7 +267,7 @@ export class ChainDriver {
   }
 
   #step(chain: Chain, event: ChainEvent): void {
-    const effects = step(chain, event, this.#ports.store)
+    const effects = step(chain, event, this.#ports.storage)
     this.#observer?.onChainStep(event, effects)
     const isSyncOfMany = event.type === 'durable' && effects.length > 1
     for (const effect of isSyncOfMany ? this.#sendAcks(effects) : effects) this.#perform(effect)
@@ -276,7 +276,7 @@ export class ChainDriver {
   #perform(effect: ChainEffect): void {
     switch (effect.do) {
       case 'write':
-        this.#ports.store.write(effect.write, effect.record)
+        this.#ports.storage.write(effect.write, effect.record)
         break
       case 'send':
         this.#send(effect)
@@ -308,7 +308,7 @@ export class ChainDriver {
    * standalone broker only the metadata records that they exist.
    */
   #propose(proposal: number, command: ChainCommand): void {
-    const hasFiles = command.do === 'removeReplica' && this.#ports.store.hasFiles(command.segment)
+    const hasFiles = command.do === 'removeReplica' && this.#ports.storage.hasFiles(command.segment)
     if (!hasFiles) this.#options.propose(proposal, command)
   }
 

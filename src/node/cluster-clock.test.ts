@@ -32,7 +32,10 @@ function clusterOf(aheadMs: number[], oneWayMs = 1) {
       }),
   )
   return {
-    ...{ time, clocks, logged, heldMs },
+    time,
+    clocks,
+    logged,
+    heldMs,
     connect(...some: number[]) {
       for (const a of some) for (const b of some) if (a !== b) clocks[a]!.gainPeer(b as NodeId)
       time.advance(2 * oneWayMs + 1500)

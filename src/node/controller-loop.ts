@@ -197,7 +197,11 @@ export class ControllerLoop {
     for (const order of orders) {
       // Do not purge a deleted topic from the metadata while it still has files on this node, because only the metadata
       // records that those files exist.
-      if (order.do === 'propose' && order.command.do === 'purgeTopic' && ports.store.hasFilesOf(order.command.topicId))
+      if (
+        order.do === 'propose' &&
+        order.command.do === 'purgeTopic' &&
+        ports.storage.hasFilesOf(order.command.topicId)
+      )
         continue
       if (order.do === 'propose') this.#proposals.tell(order.command)
       else this.#give(order.to, order.event, peer)

@@ -271,9 +271,9 @@ export class NodeLeases {
 
   #renew(sentAtMs: number): void {
     const { isLeader, leader, peer, ports } = this.#node
-    const { isFull } = ports.store
+    const { isFull } = ports.storage
     const wasFull = !this.#fullDiskBackoff.check(isFull, sentAtMs) && !isFull
-    const { totalBytes = 0, freeBytes = 0 } = ports.store.space ?? {}
+    const { totalBytes = 0, freeBytes = 0 } = ports.storage.space ?? {}
     const load = this.#ports.meter.report(sentAtMs)
     const own = {
       isFull,

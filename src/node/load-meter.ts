@@ -88,7 +88,8 @@ export class PartitionTrafficMeter {
     const sample = ++this.#sample
     const kept = Math.exp(-elapsedMs / memoryMs)
     const busy: BusyPartition[] = []
-    let [bytesIn, bytesOut] = [0, 0]
+    let bytesIn = 0
+    let bytesOut = 0
     for (const { partition, phase } of chain?.writers.values() ?? []) {
       const counters = phase === 'stopped' ? undefined : ports.trafficOf?.(partition)
       if (counters === undefined) continue

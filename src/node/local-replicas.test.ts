@@ -5,21 +5,21 @@ import { TidelogError } from '../base/errors.ts'
 import type { Offset, SegmentId } from '../base/ids.ts'
 import { ropeOf } from '../base/rope.ts'
 import { batchOf, payloadOf } from '../chain/payload.ts'
-import { later } from '../chain/store.ts'
+import { later } from '../chain/storage.ts'
 import { MemoryDisk } from '../io/testing/disk.ts'
-import type { LogStore } from '../log/log-store.ts'
-import { openStore, smallStore, testBatch, topicId } from '../log/testing/log.ts'
+import type { LogManager } from '../log/log-manager.ts'
+import { openLogManager, smallManager, testBatch, topicId } from '../log/testing/log.ts'
 import { batchCrcMatches } from '../wire/record-batch.ts'
 import { LocalReplicas } from './local-replicas.ts'
 
 function copiesIn(
-  store: LogStore,
+  logManager: LogManager,
   written: (through: number) => void = () => {},
   requestBytesMax?: number,
   producersInStore = async () => [],
 ): LocalReplicas {
   return new LocalReplicas({
-    store,
+    logManager,
     settingsOf: () => ({ indexIntervalBytes: 4096, isRelaxed: false, hasCommits: false, fileDeleteDelayMs: 0 }),
     node: () => ({ partitions: { segmentRecord: () => null, committedEnd: () => null }, written }) as never,
     fail: error => assert.fail(error as Error),
@@ -29,17 +29,19 @@ function copiesIn(
 }
 
 test('batches that wait for replication may use only a part of the memory for requests', async () => {
-  const { store } = await openStore(new MemoryDisk({}), smallStore)
-  const bounded = copiesIn(store, () => {}, 16_384).stuckBytesMax
+  const { logManager } = await openLogManager(new MemoryDisk({}), smallManager)
+  const bounded = copiesIn(logManager, () => {}, 16_384).stuckBytesMax
   assert.ok(bounded * 3 < 16_384 && bounded > 0, `${bounded}`)
-  assert.ok(copiesIn(store).stuckBytesMax > bounded)
-  await store.close()
+  assert.ok(copiesIn(logManager).stuckBytesMax > bounded)
+  await logManager.close()
 })
 
 test('the producer state at an offset ignores the batches after that offset', async () => {
-  const { store } = await openStore(new MemoryDisk({}), { journal: { ...smallStore.journal, recordsReplicas: true } })
-  store.endRecovery()
-  const replicas = copiesIn(store)
+  const { logManager } = await openLogManager(new MemoryDisk({}), {
+    journal: { ...smallManager.journal, recordsReplicas: true },
+  })
+  logManager.endRecovery()
+  const replicas = copiesIn(logManager)
   const segment = 1 as SegmentId
   const place = { partition: { topicId, index: 0 }, segment, base: 0 as Offset }
   replicas.write(1, { kind: 'open', ...place, epoch: 1, producers: [] } as never)
@@ -53,15 +55,19 @@ test('the producer state at an offset ignores the batches after that offset', as
     return known === null || known === later ? known : known[0]?.batches.at(-1)?.lastSequence
   }
   assert.deepEqual([lastAt(3), lastAt(2), lastAt(1)], [2, 1, 0])
-  await store.close()
+  await logManager.close()
 })
 
 test('batches that a leader moves to the next segment stay intact while the old segment is truncated', async () => {
-  const settings = { journal: { ...smallStore.journal, recordsReplicas: true }, cacheBytes: 1 << 20, wipesMemory: true }
-  const { store } = await openStore(new MemoryDisk({}), settings)
-  store.flusher.kick = () => {}
-  store.endRecovery()
-  const replicas = copiesIn(store, through => written(through))
+  const settings = {
+    journal: { ...smallManager.journal, recordsReplicas: true },
+    cacheBytes: 1 << 20,
+    wipesMemory: true,
+  }
+  const { logManager } = await openLogManager(new MemoryDisk({}), settings)
+  logManager.flusher.kick = () => {}
+  logManager.endRecovery()
+  const replicas = copiesIn(logManager, through => written(through))
   let write = 0
   const isDurable = Promise.withResolvers<void>()
   const written = (through: number) => {
@@ -87,13 +93,15 @@ test('batches that a leader moves to the next segment stay intact while the old 
     const { header, bytes } = payloadOf(batch)
     assert.ok(batchCrcMatches(bytes, header), `the batch at ${batch.base} is whole`)
   }
-  await store.close()
+  await logManager.close()
 })
 
 test('a restarted node reports which of its replicas may be corrupt or unsynced, without cluster metadata', async () => {
-  const { store } = await openStore(new MemoryDisk({}), { journal: { ...smallStore.journal, recordsReplicas: true } })
-  store.endRecovery()
-  const replicas = copiesIn(store)
+  const { logManager } = await openLogManager(new MemoryDisk({}), {
+    journal: { ...smallManager.journal, recordsReplicas: true },
+  })
+  logManager.endRecovery()
+  const replicas = copiesIn(logManager)
   for (const segment of [1, 2] as SegmentId[]) {
     const place = { partition: { topicId, index: segment }, segment, base: 0 as Offset }
     replicas.write(segment, { kind: 'open', ...place, epoch: 1, producers: [] } as never)
@@ -108,15 +116,15 @@ test('a restarted node reports which of its replicas may be corrupt or unsynced,
     ['damaged', true],
     ['clean', true],
   ])
-  await store.close()
+  await logManager.close()
 })
 
 test('a follower accepts batches until unflushed data fills its log cache', async () => {
-  const settings = { journal: { ...smallStore.journal, recordsReplicas: true }, cacheBytes: 1 << 16 }
-  const { store } = await openStore(new MemoryDisk({}), settings)
-  store.flusher.kick = () => {}
-  store.endRecovery()
-  const replicas = copiesIn(store)
+  const settings = { journal: { ...smallManager.journal, recordsReplicas: true }, cacheBytes: 1 << 16 }
+  const { logManager } = await openLogManager(new MemoryDisk({}), settings)
+  logManager.flusher.kick = () => {}
+  logManager.endRecovery()
+  const replicas = copiesIn(logManager)
   const partition = { topicId, index: 0 }
   const segment = 1 as SegmentId
   replicas.write(1, { kind: 'open', partition, segment, base: 0 as Offset, epoch: 1, producers: [] } as never)
@@ -127,16 +135,17 @@ test('a follower accepts batches until unflushed data fills its log cache', asyn
     replicas.write(base + 2, { kind: 'batch', segment, batch } as never)
   }
   assert.ok(base > 20 && base * bytes.length <= settings.cacheBytes, `${base} batches`)
-  await store.close()
+  await logManager.close()
 })
 
 test('a read that a shutdown interrupts is not reported as damage', async t => {
-  const { store } = await openStore(new MemoryDisk({}), smallStore)
-  store.endRecovery()
-  const [partition, segment] = [{ topicId, index: 0 }, 1 as SegmentId]
-  const report = t.mock.method(store.hooks, 'report')
+  const { logManager } = await openLogManager(new MemoryDisk({}), smallManager)
+  logManager.endRecovery()
+  const partition = { topicId, index: 0 }
+  const segment = 1 as SegmentId
+  const report = t.mock.method(logManager.hooks, 'report')
   let code: 'CLOSED' | 'CORRUPT'
-  const replicas = copiesIn(store, undefined, undefined, () => Promise.reject(new TidelogError(code, code)))
+  const replicas = copiesIn(logManager, undefined, undefined, () => Promise.reject(new TidelogError(code, code)))
   replicas.write(1, { kind: 'open', partition, segment, base: 0, epoch: 1, producers: [] } as never)
   for (code of ['CLOSED', 'CORRUPT'] as const) {
     replicas.producersInStore(partition, segment)
@@ -144,11 +153,11 @@ test('a read that a shutdown interrupts is not reported as damage', async t => {
   }
   const reports = report.mock.calls.map(call => call.arguments[0])
   assert.deepEqual(reports, [{ event: 'damage', what: 'segment 1 cannot be read: TidelogError: CORRUPT' }])
-  await store.close()
+  await logManager.close()
 })
 
 test('two reads that keep reloading the same producer state do not starve the event loop', async () => {
-  const { store } = await openStore(new MemoryDisk({}), smallStore)
+  const { logManager } = await openLogManager(new MemoryDisk({}), smallManager)
   const partition = { topicId, index: 0 }
   let loads = 0
   // As two postponed reads do while their batches are on the way: the first takes the producers, and the second asks for them again.
@@ -160,7 +169,7 @@ test('two reads that keep reloading the same producer state do not starve the ev
     if (isWaiting && ++loads < 1000) askTwice()
   }
   const replicas = new LocalReplicas({
-    store,
+    logManager,
     settingsOf: () => assert.fail('no replica is opened'),
     node: () => ({ loaded }) as never,
     fail: error => assert.fail(error as Error),
@@ -170,5 +179,5 @@ test('two reads that keep reloading the same producer state do not starve the ev
   await setImmediate()
   isWaiting = false
   assert.ok(loads >= 1 && loads <= 2, `${loads} loads before the event loop had a turn`)
-  await store.close()
+  await logManager.close()
 })

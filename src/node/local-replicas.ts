@@ -1,5 +1,5 @@
 /**
- * The production store for a node's segment replicas. It passes the writes of the replication state machine (the core
+ * The production storage for a node's segment replicas. It passes the writes of the replication state machine (the core
  * in `chain/`) to the partitions' logs, and serves the core's queries from them. Recent batches are in memory. For
  * older ones a query returns `later`, and the files are read meanwhile.
  */
@@ -14,16 +14,16 @@ import type { ChainRecord, RestoredSegment } from '../chain/events.ts'
 import type { Batch } from '../chain/messages.ts'
 import { type BatchPayload, batchOf, payloadOf } from '../chain/payload.ts'
 import { type Partition, type PartitionId, type PartitionKey, partitionKey, type Segment } from '../chain/segment.ts'
-import { type Later, later, type ReplicaChecks, type SegmentFacts, type SegmentStore } from '../chain/store.ts'
+import { type Later, later, type ReplicaChecks, type SegmentFacts, type SegmentStorage } from '../chain/storage.ts'
 import { sleep, type Timer } from '../io/clock.ts'
+import { type LocalLog, producersAtBaseOf, producersAtEndOf } from '../log/crash-recovery/producer-replay.ts'
 import { segmentPath } from '../log/disk/paths.ts'
 import { DurableWriteTracker } from '../log/durable-write-tracker.ts'
 import { forwardedShare } from '../log/flushing/forwarding.ts'
 import { removePartitionFolder } from '../log/flushing/partition-files.ts'
-import type { LogStore } from '../log/log-store.ts'
+import type { LogManager } from '../log/log-manager.ts'
 import { PartitionLog } from '../log/partition-log.ts'
 import type { ProducerState } from '../log/producers/producers.ts'
-import { type LocalLog, producersAtBaseOf, producersAtEndOf } from '../log/recovery/producer-replay.ts'
 import {
   appendToReplica,
   dropReplica,
@@ -64,7 +64,7 @@ export interface CacheWatcher {
 }
 
 export interface LocalReplicasDeps {
-  readonly store: LogStore
+  readonly logManager: LogManager
   readonly settingsOf: (topicId: TopicId) => ReplicaSettings
   /** Returns the node, which is created after this object but before its first use. */
   readonly node: () => Pick<Node, 'metadata' | 'partitions' | 'written' | 'writtenEarly' | 'loaded'>
@@ -157,7 +157,7 @@ const stuckRequestShare = 1 / 4
 const repairBytesMax = 4 << 20
 const repairShare = 1 / 16
 
-export class LocalReplicas implements SegmentStore {
+export class LocalReplicas implements SegmentStorage {
   readonly writes: DurableWriteTracker
   checks: ReplicaChecks | undefined
   cacheWatcher: CacheWatcher | null = null
@@ -183,13 +183,13 @@ export class LocalReplicas implements SegmentStore {
 
   constructor(deps: LocalReplicasDeps) {
     this.#deps = deps
-    const { store, node } = deps
+    const { logManager, node } = deps
     this.writes = new DurableWriteTracker(
       write => node().written(write),
       (batch, isSynced) => node().writtenEarly(batch.replica.id, batch.end, isSynced),
     )
-    store.onCommitted = () => this.writes.tell()
-    this.staged = new StagedReplicas({ disk: store.io.disk, descriptors: store.descriptors })
+    logManager.onCommitted = () => this.writes.tell()
+    this.staged = new StagedReplicas({ disk: logManager.io.disk, descriptors: logManager.descriptors })
   }
 
   // ── partitions
@@ -215,7 +215,7 @@ export class LocalReplicas implements SegmentStore {
     const log = this.#logs.get(key)
     if (log?.isGone !== true) return
     this.#logs.delete(key)
-    log.store.unregister(log)
+    log.logManager.unregister(log)
   }
 
   /** Recovers a partition's log from what was found at startup. */
@@ -239,7 +239,7 @@ export class LocalReplicas implements SegmentStore {
   /** Opens the complete files of a sealed segment that compaction or a repair has written. */
   load(partition: PartitionId, segment: Segment): SegmentReplica {
     const log = this.logOf(partition)
-    const { descriptors } = log.store
+    const { descriptors } = log.logManager
     const path = segmentPath(log.folder, segment)
     const replica = SegmentReplica.flushed({ record: recordOfChain(partition, segment), path, descriptors, seal: null })
     log.insert(replica)
@@ -256,10 +256,10 @@ export class LocalReplicas implements SegmentStore {
   }
 
   #optionsOf(partition: PartitionId) {
-    const { store, settingsOf, node } = this.#deps
+    const { logManager, settingsOf, node } = this.#deps
     const { topicId, index } = partition
     return {
-      store,
+      logManager,
       topicId,
       index,
       indexIntervalBytes: () => settingsOf(topicId).indexIntervalBytes,
@@ -358,7 +358,7 @@ export class LocalReplicas implements SegmentStore {
   #drop(write: number, id: SegmentId): void {
     const { log, replica } = this.#replica(id)
     this.#replicas.delete(id)
-    const { clock } = this.#deps.store.io
+    const { clock } = this.#deps.logManager.io
     const leaving: DroppedReplicaFiles = { log }
     this.#leaving.set(id, leaving)
     this.#leavingOf.set(log.topicId, (this.#leavingOf.get(log.topicId) ?? new Set<SegmentId>()).add(id))
@@ -389,7 +389,7 @@ export class LocalReplicas implements SegmentStore {
     if (this.#leaving.get(id) !== leaving) return
     const { log } = leaving
     const isDeleted = this.#deps.node().metadata.topics.get(log.topicId)?.isDeleting !== false
-    if (log.isGone && isDeleted) await removePartitionFolder(log.store, log.folder)
+    if (log.isGone && isDeleted) await removePartitionFolder(log.logManager, log.folder)
     this.#leaving.delete(id)
     const ofTopic = this.#leavingOf.get(log.topicId)
     if (ofTopic?.delete(id) && ofTopic.size === 0) this.#leavingOf.delete(log.topicId)
@@ -459,12 +459,12 @@ export class LocalReplicas implements SegmentStore {
 
   mayEnd(id: SegmentId, end: Offset): boolean {
     const stored = this.#replicas.get(id)
-    return stored === undefined || stored.log.store.straight.mayEnd(stored.replica, end)
+    return stored === undefined || stored.log.logManager.straight.mayEnd(stored.replica, end)
   }
 
   /** Offset commits are always accepted here, because their partition leader limits them. */
   hasRoom(partition: PartitionId, bytes: number): boolean {
-    return this.#logs.get(partitionKey(partition))?.hasCommits === true || this.#deps.store.hasMemory(bytes)
+    return this.#logs.get(partitionKey(partition))?.hasCommits === true || this.#deps.logManager.hasMemory(bytes)
   }
 
   /**
@@ -473,19 +473,19 @@ export class LocalReplicas implements SegmentStore {
    * that copying.
    */
   get stuckBytesMax(): number {
-    const { store, requestBytesMax = Number.POSITIVE_INFINITY } = this.#deps
-    const { cacheBytes, journal } = store.settings
+    const { logManager, requestBytesMax = Number.POSITIVE_INFINITY } = this.#deps
+    const { cacheBytes, journal } = logManager.settings
     const journalShare = (journal.bytesMax * forwardedShare) / 2
     return Math.min(cacheBytes * stuckCacheShare, journalShare, requestBytesMax * stuckRequestShare)
   }
 
   get repairBytesMax(): number {
-    const { cacheBytes, journal } = this.#deps.store.settings
+    const { cacheBytes, journal } = this.#deps.logManager.settings
     return Math.min(repairBytesMax, Math.min(cacheBytes, journal.bytesMax) * repairShare)
   }
 
   get isFlusherBehind(): boolean {
-    const { flusher, isDiskFull } = this.#deps.store
+    const { flusher, isDiskFull } = this.#deps.logManager
     return isDiskFull || flusher.isBehind
   }
 
@@ -497,7 +497,7 @@ export class LocalReplicas implements SegmentStore {
   }
 
   hurryFlush(partition: PartitionId): void {
-    const { flusher, settings } = this.#deps.store
+    const { flusher, settings } = this.#deps.logManager
     const unflushedBytes = this.#logs.get(partitionKey(partition))?.flush.unflushedBytes ?? 0
     if (unflushedBytes >= settings.flush.runBytes) flusher.skipPauses()
   }
@@ -534,13 +534,13 @@ export class LocalReplicas implements SegmentStore {
   }
 
   producersRebuilt(partition: PartitionId, id: SegmentId): readonly ProducerState[] | null | Later {
-    const { rebuildProducers, store } = this.#deps
+    const { rebuildProducers, logManager } = this.#deps
     if (rebuildProducers === undefined) return null
     return this.#producers(id, 'rebuilt', () =>
       rebuildProducers(partition, id).catch(error => {
         if (!(error instanceof TidelogError) || error.code !== 'CORRUPT') throw error
         const what = `the partition of segment ${id} takes no records, as its producer state cannot be rebuilt: ${error.message}`
-        store.hooks.report({ event: 'damage', what })
+        logManager.hooks.report({ event: 'damage', what })
         return null
       }),
     )
@@ -572,7 +572,7 @@ export class LocalReplicas implements SegmentStore {
     // Yield to the event loop first. Two waiting messages may keep consuming each other's loaded result and requesting
     // it again. If that result comes from memory, this would starve the event loop, and the file that they wait for
     // would never be read.
-    const fetching = this.#isDelivering ? sleep(this.#deps.store.io.clock, 0).then(task) : task()
+    const fetching = this.#isDelivering ? sleep(this.#deps.logManager.io.clock, 0).then(task) : task()
     fetching.then(
       fetched => {
         this.#fetching.delete(key)
@@ -585,7 +585,10 @@ export class LocalReplicas implements SegmentStore {
         // The state machine retries the query later. A file that was deleted meanwhile or is corrupt yields no result.
         this.#fetching.delete(key)
         if (!isClosed(error) && !isTransient(error) && this.#replicas.has(id))
-          this.#deps.store.hooks.report({ event: 'damage', what: `segment ${id} cannot be read: ${String(error)}` })
+          this.#deps.logManager.hooks.report({
+            event: 'damage',
+            what: `segment ${id} cannot be read: ${String(error)}`,
+          })
       },
     )
     return later
@@ -593,7 +596,7 @@ export class LocalReplicas implements SegmentStore {
 }
 
 function localLogOf(log: PartitionLog): LocalLog {
-  const { descriptors, io } = log.store
+  const { descriptors, io } = log.logManager
   const replicaAt = (offset: Offset) => log.replicaAt(offset)
   return { descriptors, logStartOffset: log.logStartOffset, replicaAt, nowMs: io.clock.nowMs() }
 }

@@ -1,24 +1,24 @@
 /**
  * The production implementation of a node's disk. It routes Raft's state and entries, the node's identity and the
- * segment replicas to their stores.
+ * segment replicas to where each is kept.
  */
 import { isTransient, systemCode } from '../base/errors.ts'
 import type { Offset, SegmentId, TopicId } from '../base/ids.ts'
 import type { ChainRecord, RestoredSegment } from '../chain/events.ts'
 import type { Partition, PartitionId } from '../chain/segment.ts'
 import { inGeneration, type NodeIdentity, saveIdentity, spareTerms } from '../cluster/identity.ts'
-import type { RaftStore } from '../cluster/raft-store.ts'
+import type { RaftStorage } from '../cluster/raft-storage.ts'
 import type { RefusedDiskError } from '../cluster/refused-disk.ts'
 import { sleep } from '../io/clock.ts'
-import type { LogStore } from '../log/log-store.ts'
+import type { LogManager } from '../log/log-manager.ts'
 import type { LocalReplicas } from './local-replicas.ts'
 import type { Node } from './node.ts'
-import type { IncarnationIdentity, NodeStore, RaftSave } from './ports.ts'
+import type { DiskStorage, IncarnationIdentity, RaftSave } from './ports.ts'
 
-export interface DiskBackedNodeStoreDeps {
-  readonly store: LogStore
+export interface NodeDiskDeps {
+  readonly logManager: LogManager
   readonly replicas: LocalReplicas
-  readonly raft: RaftStore
+  readonly raft: RaftStorage
   readonly identity: NodeIdentity
   readonly wasClean: boolean
   /** The highest term that Raft may write without raising the identity's `termLimit`. -1 if no limit is kept. */
@@ -31,15 +31,15 @@ export interface DiskBackedNodeStoreDeps {
 const retryMs = 100
 const ioErrorsMax = 10
 
-export class DiskBackedNodeStore implements NodeStore {
-  readonly #deps: DiskBackedNodeStoreDeps
+export class NodeDisk implements DiskStorage {
+  readonly #deps: NodeDiskDeps
   /** The identity as last saved, or as it is about to be saved. */
   #identity: Promise<NodeIdentity>
   #termLimit: number
   /** Raft's writes that wait until the identity has a higher `termLimit`. */
   readonly #heldSaves: RaftSave[] = []
 
-  constructor(deps: DiskBackedNodeStoreDeps) {
+  constructor(deps: NodeDiskDeps) {
     this.#deps = deps
     this.#termLimit = deps.termLimit
     // The registration saves the identity, and with it a limit that it did not have yet.
@@ -58,7 +58,7 @@ export class DiskBackedNodeStore implements NodeStore {
    * that.
    */
   async noteStop(): Promise<void> {
-    await saveIdentity(this.#deps.store.io.disk, { ...(await this.#identity), wasStopped: true })
+    await saveIdentity(this.#deps.logManager.io.disk, { ...(await this.#identity), wasStopped: true })
   }
 
   /** Records that this data directory is stale: the object store has a later state of its cluster. */
@@ -126,13 +126,13 @@ export class DiskBackedNodeStore implements NodeStore {
    * start.
    */
   async #untilSaved(identity: NodeIdentity): Promise<NodeIdentity> {
-    const { store } = this.#deps
+    const { logManager } = this.#deps
     for (let ioErrors = 0; ; ) {
       try {
-        return await store.whenRoom(() => saveIdentity(store.io.disk, identity))
+        return await logManager.whenRoom(() => saveIdentity(logManager.io.disk, identity))
       } catch (error) {
         if (!isTransient(error) || (systemCode(error) === 'EIO' && ++ioErrors === ioErrorsMax)) throw error
-        await sleep(store.io.clock, retryMs)
+        await sleep(logManager.io.clock, retryMs)
       }
     }
   }
@@ -179,23 +179,23 @@ export class DiskBackedNodeStore implements NodeStore {
 
   get isFull(): boolean {
     // A hung disk counts as full. If only the data disk hangs, nothing else would move the node's partitions.
-    return this.#deps.store.room.isFull || this.#deps.store.hungDisks.length > 0
+    return this.#deps.logManager.room.isFull || this.#deps.logManager.hungDisks.length > 0
   }
 
   get durableGroup(): number {
-    return this.#deps.store.journal.durableThrough
+    return this.#deps.logManager.journal.durableThrough
   }
 
   get isLoaded(): boolean {
-    return this.#deps.store.journal.isLoaded
+    return this.#deps.logManager.journal.isLoaded
   }
 
   get isPaced(): boolean {
-    return this.#deps.store.journal.isPaced
+    return this.#deps.logManager.journal.isPaced
   }
 
   get space() {
-    return this.#deps.store.spaceMonitor.space
+    return this.#deps.logManager.spaceMonitor.space
   }
 
   get stuckBytesMax() {

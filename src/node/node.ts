@@ -81,7 +81,7 @@ export class Node implements NodeView {
 
   constructor(ports: NodePorts, start: NodeStart) {
     const { settings, identity, raft, initialMembership } = start
-    const { store, network, hooks, observer } = ports
+    const { storage, network, hooks, observer } = ports
     this.ports = ports
     this.settings = settings
     this.#start = start
@@ -118,7 +118,7 @@ export class Node implements NodeView {
         onLostEntries: () => this.#haltWithLostState(),
         onDiverged: index => this.#halt(`its metadata is not the leader’s at index ${index}`),
       },
-      save: save => store.saveRaft(save),
+      save: save => storage.saveRaft(save),
       send: message => {
         observer?.onRaftSend(message)
         network.send(message.to.nodeId, 'control', { type: 'raft', message })
@@ -678,7 +678,7 @@ export class Node implements NodeView {
   #onRegistered(): void {
     const nowMs = this.ports.clock.monotonicMs()
     const start = { mayHaveLost: !this.#start.wasClean, isStandalone: this.others.length === 0 }
-    this.#chain.begin(this.peer, this.ports.store.restored(), start)
+    this.#chain.begin(this.peer, this.ports.storage.restored(), start)
     this.#chain.feed({ type: 'tick', nowMs, wallMs: this.ports.clock.nowMs() })
     this.#leases.checkPeers()
     this.#leases.tick(nowMs)

@@ -51,7 +51,9 @@ export class NodePartitions {
   /** Whether the writer applies backpressure to this batch. The caller should then offer it again later. */
   mustWait(partition: PartitionId, batch: BatchSize): boolean {
     const { chain } = this.#driver
-    return chain !== null && !this.#node.isOver && mustWait({ chain, store: this.#node.ports.store }, partition, batch)
+    return (
+      chain !== null && !this.#node.isOver && mustWait({ chain, storage: this.#node.ports.storage }, partition, batch)
+    )
   }
 
   /**
@@ -132,7 +134,7 @@ export class NodePartitions {
     for (const partition of partitions) {
       const record = this.#node.metadata.partition(partition)
       if (record !== null && this.#node.ports.hooks.isUnsettled?.(partition) === true) continue
-      for (const copy of this.#node.ports.store.adopt?.(partition, record) ?? [])
+      for (const copy of this.#node.ports.storage.adopt?.(partition, record) ?? [])
         this.#driver.feed({ type: 'adopted', copy })
       this.#driver.feed({ type: 'metadata', partition, record })
     }

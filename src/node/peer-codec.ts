@@ -12,7 +12,7 @@ import type { Outcome } from '../cluster/commands.ts'
 import type { ChainOrder } from '../cluster/control/round.ts'
 import type { Symptom } from '../cluster/control/sickness.ts'
 import type { Refusal } from '../cluster/outcome.ts'
-import { diskId, nodeId, placement, replica, sealReason, segmentId } from '../cluster/state/record-tables.ts'
+import { diskId, nodeId, placement, replica, sealReason, segmentId } from '../cluster/state/record-schemas.ts'
 import { raftCodec } from '../raft/message-codec.ts'
 import { betweenNodes, type Kinds, kind, PeerMessageUnionCodec, peerVersions } from '../wire/kinds.ts'
 import {

@@ -7,14 +7,14 @@ import type { ChainEffect, ChainEvent, ChainRecord, RestoredSegment } from '../c
 import type { Peer } from '../chain/messages.ts'
 import type { Partition, PartitionId } from '../chain/segment.ts'
 import type { ChainSettings } from '../chain/settings.ts'
-import type { SegmentStore } from '../chain/store.ts'
+import type { SegmentStorage } from '../chain/storage.ts'
 import type { Space } from '../cluster/control/disk-relief.ts'
 import type { GrantorEffect, LivenessSettings } from '../cluster/control/liveness.ts'
 import type { BalanceStatus, TrafficCounters } from '../cluster/control/load-reports.ts'
 import type { ControllerSettings } from '../cluster/control/round.ts'
 import type { SoleRange } from '../cluster/holdings.ts'
 import type { NodeAddress } from '../cluster/state/nodes.ts'
-import type { NodeRole } from '../cluster/state/record-tables.ts'
+import type { NodeRole } from '../cluster/state/record-schemas.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Network } from '../io/network.ts'
 import type { Random } from '../io/random.ts'
@@ -31,7 +31,7 @@ export interface NodePorts {
   readonly clusterClock?: ClusterClock | null
   readonly random: Random
   readonly network: Network<PeerMessage>
-  readonly store: NodeStore
+  readonly storage: DiskStorage
   readonly hooks: NodeHooks
   /**
    * The byte counters of what clients have produced to a partition and fetched from it on this node. Always returns the
@@ -58,10 +58,10 @@ export interface IncarnationIdentity {
 /**
  * The node's disk. No method blocks. When something is durable, the node is notified (`raftSaved`, `written`,
  * `identitySaved`), but never from within the call that requested it. Each of these three kinds of writes becomes
- * durable in its own order, and implies nothing about the other two. If a write fails, the store reports that to the
+ * durable in its own order, and implies nothing about the other two. If a write fails, the storage reports that to the
  * code that runs the node, which stops it.
  */
-export interface NodeStore extends SegmentStore {
+export interface DiskStorage extends SegmentStorage {
   /**
    * Persists Raft's state. After a save with `replacesLog`, no entry that was saved earlier may reappear, whatever its
    * index.
@@ -69,7 +69,7 @@ export interface NodeStore extends SegmentStore {
   saveRaft(save: RaftSave): void
   /**
    * Persists a change to a segment replica, such as an append or a fence. Writes are numbered 1, 2, 3 …, and the
-   * queries of `SegmentStore` see them at once.
+   * queries of `SegmentStorage` see them at once.
    */
   write(write: number, record: ChainRecord): void
   saveIdentity(identity: IncarnationIdentity): void
@@ -77,7 +77,7 @@ export interface NodeStore extends SegmentStore {
   readonly isFull: boolean
   /**
    * The sequence number of the journal's last synced group commit. It never decreases, even across restarts. Absent if
-   * the store has no such number.
+   * the storage has no such number.
    */
   readonly durableGroup?: number
   /** True while the journal commits at intervals. Defaults to false. */

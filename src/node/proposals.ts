@@ -81,7 +81,8 @@ export class MetadataProposals {
    * timeout is reported.
    */
   propose(command: Command, timeoutMs: number, onEnd: Request['onEnd'], id = this.newId()): void {
-    const [deadlineMs, snapshots] = [this.#nowMs + timeoutMs, this.#snapshots]
+    const deadlineMs = this.#nowMs + timeoutMs
+    const snapshots = this.#snapshots
     const onResult: Request['onEnd'] = result => {
       if (typeof result === 'string' || !isTooOld(result)) onEnd(result)
       else if (snapshots !== this.#snapshots || this.#nowMs >= deadlineMs) onEnd('TIMED_OUT')

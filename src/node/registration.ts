@@ -140,7 +140,7 @@ export class NodeRegistration {
   }
 
   #save(): void {
-    this.#node.ports.store.saveIdentity({ ...this.#before, attempted: this.#incarnation })
+    this.#node.ports.storage.saveIdentity({ ...this.#before, attempted: this.#incarnation })
   }
 
   #ask(): void {
@@ -285,7 +285,7 @@ export class NodeRegistration {
    */
   #giveUp(refusal: string | RefusedDiskError): void {
     this.#refusal = refusal
-    this.#node.ports.store.saveIdentity(this.#before)
+    this.#node.ports.storage.saveIdentity(this.#before)
   }
 
   #registered(): void {
@@ -301,7 +301,7 @@ export class NodeRegistration {
     if (this.#takeBack !== 'over') return
     this.isRegistered = true
     this.#before = { ...this.#before, confirmed: this.#incarnation, attempted: this.#incarnation }
-    this.#node.ports.store.saveIdentity(this.#before)
+    this.#node.ports.storage.saveIdentity(this.#before)
     this.#hooks.onRegistered()
   }
 }

@@ -4,7 +4,7 @@
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../base/ids.ts'
 import type { PartitionId, Segment } from '../chain/segment.ts'
-import type { FoundReplica } from '../log/recovery/found-segment.ts'
+import type { FoundReplica } from '../log/crash-recovery/found-segment.ts'
 import type { ReplicaFacts } from '../log/segments/replica-facts.ts'
 import type { SealFile } from '../log/segments/seal-file.ts'
 import type { ReplicaRecord } from '../log/segments/segment-replica.ts'

@@ -19,11 +19,11 @@ import {
 } from '../chain/segment.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import type { Disk } from '../io/disk.ts'
+import type { FoundReplica } from '../log/crash-recovery/found-segment.ts'
+import type { RecordAtStart } from '../log/crash-recovery/recovery.ts'
 import { folderOfPartition, isSegmentFile, segmentIdOfPath, segmentPath, topicsFolder } from '../log/disk/paths.ts'
 import { removeCacheFiles, removePartitionFolder } from '../log/flushing/partition-files.ts'
-import type { LogStore } from '../log/log-store.ts'
-import type { FoundReplica } from '../log/recovery/found-segment.ts'
-import type { RecordAtStart } from '../log/recovery/recovery.ts'
+import type { LogManager } from '../log/log-manager.ts'
 import { dropFoundReplica } from '../log/replicas.ts'
 import { SealFile } from '../log/segments/seal-file.ts'
 import type { ReplicaRecord } from '../log/segments/segment-replica.ts'
@@ -36,8 +36,8 @@ import { recordOfChain, recordOfReplica, recordOfSeal } from './replica-records.
  */
 const concurrency = 16
 
-export interface RecoveryInput {
-  readonly store: LogStore
+export interface LoadInput {
+  readonly logManager: LogManager
   /** The metadata as this node has applied it, which may be stale. */
   readonly metadata: Metadata
   /**
@@ -54,8 +54,8 @@ interface KnownPartition {
 }
 
 /** Opens the logs of all partitions that have data on this disk. */
-export async function recoverReplicas(replicas: LocalReplicas, found: RecoveryInput): Promise<void> {
-  await removeCacheFiles(found.store.io.disk)
+export async function loadReplicas(replicas: LocalReplicas, found: LoadInput): Promise<void> {
+  await removeCacheFiles(found.logManager.io.disk)
   const byPartition = new Map<PartitionKey, KnownPartition>()
   const noteOf = (id: PartitionId) => {
     const key = partitionKey(id)
@@ -66,22 +66,22 @@ export async function recoverReplicas(replicas: LocalReplicas, found: RecoveryIn
     }
     return note
   }
-  for (const replica of found.store.findings.foundReplicas())
+  for (const replica of found.logManager.findings.foundReplicas())
     noteOf({ topicId: replica.topicId, index: replica.partition }).replicas.push(replica)
   for (const topic of found.metadata.topics.values()) {
     for (const index of topic.partitions.keys()) noteOf({ topicId: topic.id, index })
   }
   const withFiles = new Set<PartitionKey>()
-  for (const id of await partitionsWithFiles(found.store.io.disk)) {
+  for (const id of await partitionsWithFiles(found.logManager.io.disk)) {
     withFiles.add(partitionKey(id))
     noteOf(id)
   }
-  const { disk } = found.store.io
+  const { disk } = found.logManager.io
   // List only the folders that exist, because most of ten thousand partitions may have no file yet.
   const filesOf = async (id: PartitionId) =>
     new Set(withFiles.has(partitionKey(id)) ? await disk.list(folderOfPartition(id.topicId, id.index)) : [])
   const recover = async ({ id, replicas: known }: KnownPartition) =>
-    recoverOne(replicas, found, { id, known, names: await filesOf(id) })
+    loadOne(replicas, found, { id, known, names: await filesOf(id) })
   const all = [...byPartition.values()]
   for (let from = 0; from < all.length; from += concurrency) {
     const some = all.slice(from, from + concurrency)
@@ -90,13 +90,13 @@ export async function recoverReplicas(replicas: LocalReplicas, found: RecoveryIn
     for (const one of done) if (one.status === 'rejected') throw one.reason
   }
   const isAdopted = replicas.all().some(({ facts, isFlushed }) => !facts.isOnDisk && !isFlushed)
-  if (found.store.recordsReplicas && isAdopted) await found.store.adoptReplicas()
-  found.store.endRecovery()
+  if (found.logManager.recordsReplicas && isAdopted) await found.logManager.adoptReplicas()
+  found.logManager.endRecovery()
 }
 
-async function recoverOne(
+async function loadOne(
   replicas: LocalReplicas,
-  found: RecoveryInput,
+  found: LoadInput,
   {
     id,
     known,
@@ -107,9 +107,9 @@ async function recoverOne(
   const record = topic?.partitions[id.index]
   if (topic?.isDeleting === true) {
     // Finish the deletion, which the previous incarnation may have begun.
-    for (const segment of record?.chain ?? []) found.store.findings.discardFound(segment.id)
-    await removePartitionFolder(found.store, folderOfPartition(id.topicId, id.index))
-    for (const replica of known) dropFoundReplica(found.store, replica)
+    for (const segment of record?.chain ?? []) found.logManager.findings.discardFound(segment.id)
+    await removePartitionFolder(found.logManager, folderOfPartition(id.topicId, id.index))
+    for (const replica of known) dropFoundReplica(found.logManager, replica)
     return
   }
   const segments = new Map(record?.chain.map(segment => [segment.id, segment]))
@@ -119,7 +119,7 @@ async function recoverOne(
     const isSole = () => newestChain().some(one => one.id === replica.id && isOfOneNode(one, found.self))
     records.set(replica.id, { ...recordOfReplica(replica, segments.get(replica.id)), isSole })
   }
-  const { disk } = found.store.io
+  const { disk } = found.logManager.io
   const folder = folderOfPartition(id.topicId, id.index)
   const remove = async (path: string) => {
     await disk.remove(path)
@@ -143,7 +143,7 @@ async function recoverOne(
     if (records.has(segment)) continue
     const inChain = segments.get(segment)
     const isAlone = !names.has(`${path.slice(folder.length + 1, -'.seal'.length)}.log`)
-    const isLeft = inChain === undefined || isUploaded(inChain) || found.store.findings.wasDropped(segment)
+    const isLeft = inChain === undefined || isUploaded(inChain) || found.logManager.findings.wasDropped(segment)
     if (isAlone && (isLeft || wasGivenUp(inChain))) {
       // A seal file is removed after its segment file, and the previous incarnation ended between the two.
       await remove(path)
@@ -151,7 +151,7 @@ async function recoverOne(
     }
     if (inChain?.end != null) records.set(segment, recordOfChain(id, inChain))
     else {
-      const seal = await SealFile.open(path, found.store.descriptors).catch(() => null)
+      const seal = await SealFile.open(path, found.logManager.descriptors).catch(() => null)
       // Skip a replica whose seal file is unreadable. When the replica is needed, the metadata will show whether it
       // should exist.
       if (seal === null) continue
@@ -175,12 +175,12 @@ async function recoverOne(
   }
   if (records.size === 0) {
     // The folder is removed only if it is empty.
-    if (topic === undefined) await found.store.io.disk.removeDirectory(folderOfPartition(id.topicId, id.index))
+    if (topic === undefined) await found.logManager.io.disk.removeDirectory(folderOfPartition(id.topicId, id.index))
     return
   }
   const inOrder = [...records.values()].sort((a, b) => a.base - b.base || a.id - b.id)
   await replicas.recover(id, inOrder, { logStartOffset: record?.logStartOffset ?? (0 as Offset), names })
-  for (const segment of sealless) found.store.descriptors.onUnreadable(`${segmentPath(folder, segment)}.seal`)
+  for (const segment of sealless) found.logManager.descriptors.onUnreadable(`${segmentPath(folder, segment)}.seal`)
 }
 
 /**
@@ -191,7 +191,7 @@ async function recoverOne(
  * journal before it had recorded their replica. That replica never counted, and repair rebuilds it.
  */
 async function withoutSeal(
-  { store, newest, self }: RecoveryInput,
+  { logManager, newest, self }: LoadInput,
   id: PartitionId,
   names: ReadonlySet<string>,
   known: ReadonlyMap<SegmentId, ReplicaRecord>,
@@ -200,14 +200,15 @@ async function withoutSeal(
   for (const name of names) {
     const segment = name.endsWith('.log') ? segmentIdOfPath(name) : null
     const hasSeal = names.has(`${name.slice(0, -'.log'.length)}.seal`)
-    if (segment !== null && !hasSeal && !known.has(segment) && !store.findings.wasDropped(segment)) unknown.add(segment)
+    if (segment !== null && !hasSeal && !known.has(segment) && !logManager.findings.wasDropped(segment))
+      unknown.add(segment)
   }
   const chain = unknown.size === 0 ? [] : (newest().partition(id)?.chain ?? [])
   const sealless: Segment[] = []
   for (const segment of chain) {
     if (!unknown.has(segment.id) || segment.state !== 'sealed' || !isReplica(segment, self)) continue
     const path = `${segmentPath(folderOfPartition(id.topicId, id.index), segment)}.log`
-    if (segment.complete?.includes(self.nodeId) || (await sizeOf(store.io.disk, path)) >= segment.bytes)
+    if (segment.complete?.includes(self.nodeId) || (await sizeOf(logManager.io.disk, path)) >= segment.bytes)
       sealless.push(segment)
   }
   return sealless
@@ -221,7 +222,7 @@ async function sizeOf(disk: Disk, path: string): Promise<number> {
 /**
  * Whether this disk is the segment's only replica. It must then have the whole segment, and anything missing is lost.
  */
-function isOfOneNode({ replicas }: Segment, { nodeId, diskId }: RecoveryInput['self']): boolean {
+function isOfOneNode({ replicas }: Segment, { nodeId, diskId }: LoadInput['self']): boolean {
   const [only] = replicas
   return replicas.length === 1 && only?.nodeId === nodeId && only.diskId === diskId
 }

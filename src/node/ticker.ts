@@ -153,5 +153,5 @@ export function paceOf(node: NodeView, { raft, chain, leases, peers }: NodeParts
 }
 
 /** Without racks no consumer reads from a follower, so none waits for the commit offsets that a tick sends. */
-export const isPaced = ({ ports: { store }, metadata }: NodeView): boolean =>
-  store.isPaced === true || (store.isLoaded === true && !hasRacks(metadata.nodes))
+export const isPaced = ({ ports: { storage }, metadata }: NodeView): boolean =>
+  storage.isPaced === true || (storage.isLoaded === true && !hasRacks(metadata.nodes))

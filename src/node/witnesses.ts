@@ -64,6 +64,6 @@ export class DiskRollbackDetector {
   }
 
   get #group(): number {
-    return this.#node.ports.store.durableGroup ?? -1
+    return this.#node.ports.storage.durableGroup ?? -1
   }
 }

@@ -5,7 +5,7 @@ import { flattenRope } from '../base/rope.ts'
 import { ManualClock } from '../io/testing/clock.ts'
 import { buildBatch } from '../wire/build-batch.ts'
 import { loadPartsWithBlocks } from './directory.ts'
-import { SharedObjectWriter } from './journal/shared-object.ts'
+import { SharedObjectWriter } from './diskless/shared-object.ts'
 import { clusterId, ObjectsInMemory, partition } from './testing/objects.ts'
 
 test('one GET fetches both the index and the data of a small partition in a multi-partition object', async () => {

@@ -12,7 +12,7 @@
  */
 import type { LeaderEpoch, Offset, SegmentId } from '../base/ids.ts'
 import type { PartitionId } from '../chain/segment.ts'
-import { type ProducerState, tableOf } from '../log/producers/producers.ts'
+import { byProducerId, type ProducerState } from '../log/producers/producers.ts'
 import type { OpenRange, SegmentTransactions } from '../log/producers/transactions.ts'
 import type { ObjectPart } from './object-format.ts'
 
@@ -80,7 +80,7 @@ export async function knownInHole(
 ): Promise<KnownInHole> {
   const { before, producers: atBase, behind } = sides
   if (before === null) return { transactions: { aborted: [], open: [] }, producers: [], committed: 0, aborted: 0 }
-  const inTransaction = tableOf(atBase.filter(({ transactionStart }) => transactionStart >= 0))
+  const inTransaction = byProducerId(atBase.filter(({ transactionStart }) => transactionStart >= 0))
   const endedBut = (open: readonly OpenRange[]) => {
     const goOn = new Set(open.map(({ producerId }) => producerId))
     const ended = [...inTransaction.values()].filter(({ producerId }) => !goOn.has(producerId))

@@ -73,7 +73,8 @@ describe('object keys', () => {
   it('of metadata snapshots sort by era (the restore counter) and then by applied Raft index', () => {
     fc.assert(
       fc.property(id, copy, copy, id, (cluster, a, b, disk) => {
-        const [x, y] = [metadataSnapshotKey(cluster, a), metadataSnapshotKey(cluster, b)]
+        const x = metadataSnapshotKey(cluster, a)
+        const y = metadataSnapshotKey(cluster, b)
         if (a.era !== b.era || a.applied !== b.applied)
           assert.equal(x < y, a.era < b.era || (a.era === b.era && a.applied < b.applied))
         const claim = claimKey(cluster, b.era, disk as DiskId)

@@ -10,7 +10,7 @@ import { crc32c } from '../base/crc32c.ts'
 import type { DiskId, NodeId, Offset, TopicId } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import type { PartitionId } from '../chain/segment.ts'
-import { folderOfJournal } from '../cluster/journals.ts'
+import { folderOfJournal } from '../cluster/diskless-journals.ts'
 import { folderOfShared, isShared } from '../cluster/uploaded-segments.ts'
 
 /** 32 hex digits, as in the identity file. */
@@ -111,13 +111,13 @@ export function sharedObjectKey(clusterId: ClusterId, ref: ObjectRef): string {
   return spreadKey(clusterId, `${folderOfShared(Number(journal))}${name}`)
 }
 
-export const journalFolder = (clusterId: ClusterId, journal: number): string =>
+export const disklessJournalFolder = (clusterId: ClusterId, journal: number): string =>
   spreadKey(clusterId, folderOfJournal(journal))
 
 export const journalObjectKey = (clusterId: ClusterId, journal: number, number: number): string =>
-  `${journalFolder(clusterId, journal)}${digits(number, numberDigits)}`
+  `${disklessJournalFolder(clusterId, journal)}${digits(number, numberDigits)}`
 
-export interface JournalKey {
+export interface DisklessJournalKey {
   readonly clusterId: ClusterId
   readonly journal: number
   /** The object's sequence number in the journal. Null for a shared object, which has none. */
@@ -125,7 +125,7 @@ export interface JournalKey {
 }
 
 /** Returns null for a key that is neither a numbered nor a shared object of a journal. */
-export function parseJournalKey(key: string): JournalKey | null {
+export function parseJournalKey(key: string): DisklessJournalKey | null {
   const parts = /^[0-9a-f]{2}\/([0-9a-f]{32})\/(?:j\/(\d{1,16})\/(\d{16})|b\/(\d{1,16})\/\d+-\d+-\d+)$/.exec(key)
   if (parts === null) return null
   const [, clusterId = '', ofNumbered, number, ofShared] = parts

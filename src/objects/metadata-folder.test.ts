@@ -26,7 +26,8 @@ describe('the metadata folder in the object store', () => {
 
   it('is distinguished from the folders and keys of other programs', async () => {
     const store = new MemoryStore()
-    const [emptied, other] = ['1'.repeat(32), 'e'.repeat(32)]
+    const emptied = '1'.repeat(32)
+    const other = 'e'.repeat(32)
     const markers = [clusterId, `${clusterId}/`, `${clusterId}/m/`, `${emptied}/`, `${emptied}/m/`, `${emptied}/m`]
     const foreign = [`${clusterId}/README`, `${other}/photo.jpg`, 'docs/été.txt', 'docs/über.txt', 'a b']
     const nearlyOwn = [`${keyOf(2)} (1)`, `${keyOf(2)}.bak`, keyOf(2).replace(/\/\d{16}/, `/${'9'.repeat(16)}`)]

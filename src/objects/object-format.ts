@@ -9,10 +9,10 @@ import type { Offset } from '../base/ids.ts'
 import { invariant } from '../base/invariant.ts'
 import { crc32cOfRope, flattenRope, type Rope, ropeFrom, sliceRope } from '../base/rope.ts'
 import type { PartitionId, Segment, UploadedRange } from '../chain/segment.ts'
-import { leaderEpoch, offset, segmentId } from '../cluster/state/record-tables.ts'
+import { leaderEpoch, offset, segmentId } from '../cluster/state/record-schemas.ts'
 import { decodeOrThrowCorrupt } from '../log/disk/whole-file.ts'
-import { producerTable } from '../log/producers/producer-table.ts'
-import { noteBatch, type ProducerState, type ProducerTable } from '../log/producers/producers.ts'
+import { producerSchema } from '../log/producers/producer-schema.ts'
+import { noteBatch, type ProducerState, type ProducerStates } from '../log/producers/producers.ts'
 import { TransactionScan } from '../log/producers/transaction-scan.ts'
 import { noneKnown, type SegmentTransactions } from '../log/producers/transactions.ts'
 import { batchesIn } from '../wire/batches-in-chunks.ts'
@@ -48,7 +48,7 @@ export type ObjectKind = keyof typeof objectKinds
 
 const stretch = struct({ from: offset, to: offset })
 
-const partTable = struct({
+const partSchema = struct({
   topicId: uuid,
   partition: int32,
   segmentId,
@@ -69,7 +69,7 @@ const partTable = struct({
   holes: array(stretch),
   /** The aborted transactions that overlap this offset range, even if their marker comes after it. */
   aborted: array(struct({ producerId: int64, firstOffset: offset, lastOffset: offset, lastStableOffset: offset })),
-  producers: array(producerTable),
+  producers: array(producerSchema),
   /**
    * True if `producers` is the partition's complete producer state at `end`. Otherwise it lists only the producers that
    * wrote in this offset range.
@@ -94,7 +94,7 @@ export const objectDirectory = message({
   name: 'ObjectDirectory',
   versions: [0, 0],
   ...onDisk,
-  body: { parts: array(partTable) },
+  body: { parts: array(partSchema) },
 })
 
 /** A part: the directory entry that describes one partition's offset range in an object. */
@@ -144,7 +144,7 @@ export class PartitionObjectWriter {
   readonly #about: Pick<Segment, 'id' | 'leaderEpoch'> & { readonly partition: PartitionId; readonly base: Offset }
   readonly #blocks: Mutable<ObjectBlock>[] = []
   readonly #holes: { from: Offset; to: Offset }[] = []
-  readonly #producers: ProducerTable = new Map()
+  readonly #producers: ProducerStates = new Map()
   #size = objectHeaderBytes
   #crcOfAll: number
   #crc = 0
@@ -194,7 +194,9 @@ export class PartitionObjectWriter {
   /** Like `add`, but a batch may span chunks. Returns the number of batches. */
   addChunks(chunks: readonly Buffer[], seenAtMs: number): number {
     const all = ropeFrom(chunks)
-    let [at, summedTo, count] = [0, 0, 0]
+    let at = 0
+    let summedTo = 0
+    let count = 0
     const sumTo = (to: number) => {
       if (to > summedTo) this.#join(crc32cOfRope(all, summedTo, to), to - summedTo)
       summedTo = to

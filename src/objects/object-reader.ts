@@ -386,7 +386,8 @@ export class ObjectReader {
 }
 
 function isSameUploader(one: UploadedRange, other: UploadedRange | undefined): boolean {
-  const [a, b] = [parsePartitionRef(one.object), parsePartitionRef(other?.object ?? '')]
+  const a = parsePartitionRef(one.object)
+  const b = parsePartitionRef(other?.object ?? '')
   return a !== null && b !== null && a.nodeId === b.nodeId && a.incarnation === b.incarnation
 }
 

@@ -9,7 +9,13 @@ import type { Offset } from '../base/ids.ts'
 import { isGivenUp, isUploaded, type Partition, type PartitionId, partitionKey, uploadedEnd } from '../chain/segment.ts'
 import type { Metadata } from '../cluster/metadata.ts'
 import { folderOfObjects, folderOfShared, objectOf } from '../cluster/uploaded-segments.ts'
-import { firstRepairNumber, type JournalKey, type ObjectName, type PartitionObject, parsePartitionRef } from './keys.ts'
+import {
+  type DisklessJournalKey,
+  firstRepairNumber,
+  type ObjectName,
+  type PartitionObject,
+  parsePartitionRef,
+} from './keys.ts'
 
 interface Known {
   readonly objects: ReadonlySet<string>
@@ -39,7 +45,7 @@ export class OrphanDetector {
    * Whether this journal object is an orphan: it was put after its finished journal's folders were deleted, or a
    * restore left out its journal.
    */
-  hasOfJournal({ journal }: JournalKey): boolean {
+  hasOfJournal({ journal }: DisklessJournalKey): boolean {
     const { journals, condemned, nextSegmentId } = this.#metadata
     return journal < nextSegmentId && !journals.records.has(journal) && !condemned.has(folderOfShared(journal))
   }

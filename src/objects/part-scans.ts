@@ -13,7 +13,7 @@ import type { Segment } from '../chain/segment.ts'
 import type { Clock } from '../io/clock.ts'
 import type { ObjectRange, ObjectStore } from '../io/object-store.ts'
 import { within } from '../io/waits.ts'
-import { noteBatch, type ProducerTable } from '../log/producers/producers.ts'
+import { noteBatch, type ProducerStates } from '../log/producers/producers.ts'
 import { TransactionScan } from '../log/producers/transaction-scan.ts'
 import type { SegmentTransactions } from '../log/producers/transactions.ts'
 import { endOf } from '../log/segments/scan.ts'
@@ -83,12 +83,12 @@ export async function completePart(
   const placed = tieredPart(key, part)
   // Only a segment's last object can lack its list of producers.
   if (endedMs === null || !needsScan(placed, true)) return part
-  const table: ProducerTable = new Map()
+  const states: ProducerStates = new Map()
   const found = await scanPart(store, placed, (header, transaction) =>
-    noteBatch(table, header, header.baseOffset, endOf(header), endedMs, transaction),
+    noteBatch(states, header, header.baseOffset, endOf(header), endedMs, transaction),
   )
   const aborted = (found?.aborted ?? []).map(range => ({ ...range, lastStableOffset: -1 as Offset }))
-  const producers = part.producers.length > 0 ? part.producers : [...table.values()]
+  const producers = part.producers.length > 0 ? part.producers : [...states.values()]
   return { ...part, producers, aborted, open: found?.open ?? [] }
 }
 

@@ -8,8 +8,8 @@
  */
 import type { Offset } from '../base/ids.ts'
 import type { UploadedRange } from '../chain/segment.ts'
-import { toProducers } from '../log/producers/producer-table.ts'
-import { mergeProducer, type ProducerState, type ProducerTable, withLoss } from '../log/producers/producers.ts'
+import { toProducers } from '../log/producers/producer-schema.ts'
+import { mergeProducer, type ProducerState, type ProducerStates, withLoss } from '../log/producers/producers.ts'
 import { isOfObject } from './directory.ts'
 import type { ObjectPart } from './object-format.ts'
 
@@ -39,13 +39,13 @@ export async function producersAtEnd(
     else isExact = false
     if (part?.knowsProducers === true) break
   }
-  const table: ProducerTable = new Map()
+  const states: ProducerStates = new Map()
   for (const { producers } of found.reverse()) {
-    for (const one of toProducers(producers)) mergeProducer(table, goingOn(table.get(one.producerId), one))
+    for (const one of toProducers(producers)) mergeProducer(states, goingOn(states.get(one.producerId), one))
   }
-  if (isExact && found[0]?.knowsProducers === true) return [...table.values()]
+  if (isExact && found[0]?.knowsProducers === true) return [...states.values()]
   // An earlier object may be missing too, so no older batch is known to be stored.
-  return Array.from(table.values(), state => withLoss({ ...state, fingerprinted: [] }, end))
+  return Array.from(states.values(), state => withLoss({ ...state, fingerprinted: [] }, end))
 }
 
 /**

@@ -9,9 +9,13 @@ import { holdingBody, UploadMemory } from './upload-memory.ts'
 describe('the buffers of an upload', () => {
   for (const heldBytesMax of [0, 200_000, Number.POSITIVE_INFINITY]) {
     it(`keep evicted batches intact, and pin at most ${heldBytesMax} bytes of the log cache`, () => {
-      const [prng, pool, cache] = [new Prng(1), new BufferPool(1 << 20, true), new LogCache(2 << 20, true)]
+      const prng = new Prng(1)
+      const pool = new BufferPool(1 << 20, true)
+      const cache = new LogCache(2 << 20, true)
       const memory = new UploadMemory(pool, heldBytesMax)
-      const [batches, kept, ofCache] = [[] as Buffer[], [] as Buffer[], new Set<ArrayBufferLike>()]
+      const batches = [] as Buffer[]
+      const kept = [] as Buffer[]
+      const ofCache = new Set<ArrayBufferLike>()
       const requests = new BufferPool(1 << 20, true)
       for (let i = 0; i < 100; i++) {
         const batch = prng.bytes(prng.pick([70, 5000, 40_000, 65_000, 300_000]))

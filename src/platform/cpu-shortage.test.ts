@@ -8,7 +8,8 @@ type Files = (seconds: number) => Record<string, string>
 
 /** Returns a function that lets time pass, in which the process uses a share of one core, and gives the result. */
 async function watch(files: Files = () => ({})) {
-  let [nowMs, usedMs] = [0, 0]
+  let nowMs = 0
+  let usedMs = 0
   const { isShort } = new CpuShortage({
     monotonicMs: () => nowMs,
     loopActiveMs: () => usedMs,

@@ -85,7 +85,8 @@ export class CpuShortage {
 async function coreUsage({ read }: CpuSources): Promise<Usage> {
   const allowed = /^Cpus_allowed_list:\s*(\S+)/m.exec(await read('/proc/self/status'))?.[1] ?? ''
   const ranges = allowed === '' ? [] : allowed.split(',').map(range => range.split('-').map(Number))
-  let [used, available] = [0, 0]
+  let used = 0
+  let available = 0
   for (const [, core, ticks = ''] of (await read('/proc/stat')).matchAll(/^cpu(\d+) (.*)/gm)) {
     if (!ranges.some(([from = 0, to = from]) => from <= Number(core) && Number(core) <= to)) continue
     const [user = 0, nice = 0, system = 0, idle = 0, ioWait = 0, irq = 0, softIrq = 0, stolen = 0] = ticks

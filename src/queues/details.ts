@@ -39,7 +39,7 @@ export type RunVisitor = (from: number, to: number, flags: number, dueMs: number
 const rowBytes = 12
 const pageOverheadBytes = 800
 
-export class DeliveryStateTable {
+export class DeliveryStates {
   readonly #pages = new Map<number, DeliveryStatePage>()
   readonly #byDueTime = new TimeHeap<DeliveryStatePage>()
   #memoryBytes = 0
@@ -76,7 +76,7 @@ export class DeliveryStateTable {
   }
 
   /**
-   * Splits an offset range into subranges with the same delivery state. The caller may change the table during the
+   * Splits an offset range into subranges with the same delivery state. The caller may change the map during the
    * iteration.
    */
   *runs(from: number, to: number): Generator<DeliveryStateRange> {
@@ -227,7 +227,9 @@ class DeliveryStatePage implements Timed {
   }
 
   eachRun(visit: RunVisitor): void {
-    const [indexes, flags, dueMs] = [this.#indexes, this.#flags, this.#dueMs]
+    const indexes = this.#indexes
+    const flags = this.#flags
+    const dueMs = this.#dueMs
     for (let row = 0, end = 1; row < this.#length; row = end++) {
       if (!this.#isUsed(row)) continue
       const first = indexes[row] as number

@@ -110,7 +110,9 @@ export function decodeHandover(bytes: Buffer): Handover {
     const errors: Handover['errors'][number][] = []
     for (let left = next(); left > 0; left--) errors.push({ offset: next(), text: readText(reader) })
     while (reader.remaining > 0) {
-      const [index, deliveryLimit, backoffMs] = [next(), reader.varlong(), reader.varlong()]
+      const index = next()
+      const deliveryLimit = reader.varlong()
+      const backoffMs = reader.varlong()
       check(index < locks.length, 'retry rules have no lock')
       const rules = { ...(deliveryLimit > 0 && { deliveryLimit }), ...(backoffMs >= 0 && { backoffMs }) }
       locks[index] = { ...(locks[index] as HandoverLock), rules }
@@ -149,7 +151,8 @@ export function decodeRevived(bytes: Buffer): RevivedRecord[] {
   return open('revived', bytes, reader => {
     const records: RevivedRecord[] = []
     for (let left = readNumber(reader); left > 0; left--) {
-      const [offset, key] = [readNumber(reader), reader.varlong()]
+      const offset = readNumber(reader)
+      const key = reader.varlong()
       const letter = {
         letterPartition: readNumber(reader),
         letterOffset: readNumber(reader),

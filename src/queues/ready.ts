@@ -58,7 +58,8 @@ export class ReadyOffsets {
     if (!this.unranked.has(offset)) return
     this.unranked.delete(offset, offset + 1)
     if (priority === 0) return
-    const [normal, level] = [this.#level(0), this.#level(priority)]
+    const normal = this.#level(0)
+    const level = this.#level(priority)
     normal.unfinished.delete(offset, offset + 1)
     normal.ready.delete(offset, offset + 1)
     level.unfinished.add(offset, offset + 1)

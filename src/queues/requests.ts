@@ -1,5 +1,5 @@
 /** The rules for a consumer's requests to a queue: which records a take gets, and which acknowledgements are valid. */
-import { type DeliveryStateTable, deliveryCountMax } from './details.ts'
+import { type DeliveryStates, deliveryCountMax } from './details.ts'
 import { none } from './offset-set.ts'
 import type { ReadyOffsets } from './ready.ts'
 import { takeLimit } from './retries.ts'
@@ -7,7 +7,7 @@ import type { Acknowledgement, AcquiredRange, AcquireRequest, Acquisition } from
 
 interface Supply {
   readonly ready: ReadyOffsets
-  readonly details: DeliveryStateTable
+  readonly details: DeliveryStates
   /** How many more records may be locked. */
   readonly freeLockCount: number
   readonly deliveryLimit: number

@@ -48,7 +48,8 @@ export class RetriedRecords {
 
   /** Follows each new change. Returns the list to store after that change, or null if the stored one still holds. */
   after({ finished, assigned }: QueueStateChange): RequeuedRange[] | null {
-    const [own, unwritten] = [this.#own, this.#unwritten]
+    const own = this.#own
+    const unwritten = this.#unwritten
     if (own.size + unwritten.size === 0) return null
     let hasChanged = false
     for (const range of [...finished, ...assigned]) {

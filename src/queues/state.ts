@@ -5,7 +5,7 @@
  * written.
  */
 import { TidelogError } from '../base/errors.ts'
-import { DeliveryStateTable, defaultDeliveryState } from './details.ts'
+import { DeliveryStates, defaultDeliveryState } from './details.ts'
 import { none, OffsetSet, pageSize } from './offset-set.ts'
 import type { DeliveryState, QueueRestart, QueueStateChange, QueueSummary, QueueTotals, Range } from './types.ts'
 
@@ -19,7 +19,7 @@ export class QueueState {
   restarts: readonly QueueRestart[] = []
   readonly unfinished = new OffsetSet()
   /** Delivery counts, due times and dead-letter marks. Only unfinished offsets have them. */
-  readonly details = new DeliveryStateTable()
+  readonly details = new DeliveryStates()
 
   /**
    * Creates an empty state that begins at offset `frontier`. An offset reset replaces the old state with such a new

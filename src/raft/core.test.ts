@@ -250,7 +250,8 @@ describe('a network that reorders messages', () => {
     for (let token = 1; token <= 600; token++) cluster.feed(1, { type: 'propose', token, data: Buffer.from('a') })
     cluster.stabilize([1, 2])
     const third = cluster.node(3)
-    let [delivered, waitingMax] = [0, 0]
+    let delivered = 0
+    let waitingMax = 0
     for (; third.raft!.log.durable < 601; delivered++) {
       assert.ok(delivered < 200_000, 'the follower gets there')
       cluster.lines.length = 0

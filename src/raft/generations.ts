@@ -65,7 +65,8 @@ export function onRestored(context: StepContext, event: Extract<RaftEvent, { typ
  */
 export function onForget(context: StepContext, data: Buffer): void {
   const { raft } = context
-  const [index, term] = [0 as LogIndex, 0 as Term]
+  const index = 0 as LogIndex
+  const term = 0 as Term
   becomeFollower(context, raft.term, null)
   replace(raft.log, index, term)
   restartMemberships(raft, index, [])

@@ -71,7 +71,8 @@ describe('a Raft log', () => {
   it('is exactly as up to date as another log only if both have the same last term and index', () => {
     fc.assert(
       fc.property(rising, rising, (ours, theirs) => {
-        const [a, b] = [logOf(...ours), logOf(...theirs)]
+        const a = logOf(...ours)
+        const b = logOf(...theirs)
         const isUp = isUpToDate(a, lastIndex(b), lastTerm(b))
         const isOther = isUpToDate(b, lastIndex(a), lastTerm(a))
         assert.ok(isUp || isOther, 'of two logs one is')
@@ -115,7 +116,8 @@ describe('the durable index of a Raft log', () => {
         const log = logOf(1, 1)
         const disk: RaftEntry[] = [...log.entries]
         const writes: RaftEntry[][] = []
-        let [given, done] = [0, 0]
+        let given = 0
+        let done = 0
         for (const step of steps) {
           if ('finish' in step) {
             for (let i = 0; i < step.finish && done < given; i++) {

@@ -43,7 +43,8 @@ export function entryBytes(entry: RaftEntry): number {
 
 /** A log whose entries are all durable. */
 export function restoredLog(beforeIndex: LogIndex, beforeTerm: Term, entries: readonly RaftEntry[]): Log {
-  let [index, term]: [number, number] = [beforeIndex, beforeTerm]
+  let index: number = beforeIndex
+  let term: number = beforeTerm
   for (const entry of entries) {
     invariant(entry.index === index + 1, 'restored entries are dense and begin behind the snapshot')
     invariant(entry.term >= term, 'terms do not fall along a log')

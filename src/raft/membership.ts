@@ -72,7 +72,9 @@ export function tally(
   membership: Membership,
   votes: ReadonlyMap<NodeId, boolean | 'conditional'>,
 ): 'won' | 'lost' | 'open' {
-  let [granted, refused, voters] = [0, 0, 0]
+  let granted = 0
+  let refused = 0
+  let voters = 0
   for (const { role, nodeId } of membership) {
     if (role !== 'voter') continue
     voters++
@@ -108,7 +110,7 @@ export function applyMembershipChange(membership: Membership, { kind, member }: 
   }
 }
 
-const membershipTable = message({
+const membershipSchema = message({
   name: 'RaftMembership',
   ...onDisk,
   versions: [0, 0],
@@ -118,12 +120,12 @@ const membershipTable = message({
 
 export function encodeMembership(membership: Membership): Buffer {
   const seats = membership.map(({ nodeId, diskId, role }) => ({ nodeId, diskId, role: role === 'voter' ? 1 : 0 }))
-  return encodeRecord(membershipTable, { seats })
+  return encodeRecord(membershipSchema, { seats })
 }
 
 /** Throws `ProtocolError` for malformed input. */
 export function decodeMembership(body: Buffer): Membership {
-  const { seats } = decodeRecord(membershipTable, body)
+  const { seats } = decodeRecord(membershipSchema, body)
   const membership = seats.map(({ nodeId, diskId, role }): MemberWithRole => {
     if (role !== 0 && role !== 1) throw new ProtocolError('a member is a learner or a voter')
     return { nodeId: nodeId as NodeId, diskId: diskId as DiskId, role: role === 1 ? 'voter' : 'learner' }

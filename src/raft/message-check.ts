@@ -48,7 +48,8 @@ function isMember({ nodeId, diskId }: Member): boolean {
 
 function isSoundAppend({ term, previousIndex, previousTerm, entries, commit }: Append): boolean {
   if (!isCount(previousIndex) || !isCount(previousTerm) || !isCount(commit)) return false
-  let [index, last]: [number, number] = [previousIndex, previousTerm]
+  let index: number = previousIndex
+  let last: number = previousTerm
   for (const entry of entries) {
     if (entry.index !== ++index || !isCount(entry.term) || entry.term < last || !isReadable(entry)) return false
     last = entry.term

@@ -13,13 +13,13 @@ export const entryTypes = { noop: 0, command: 1, membership: 2 } as const
 
 const v0 = { ...onDisk, versions: [0, 0] } as const
 
-const entryTable = message({
+const entrySchema = message({
   name: 'RaftEntry',
   ...v0,
   body: { term: int64, index: int64, type: int8, data: bytes },
 })
 
-const stateTable = message({
+const stateSchema = message({
   name: 'RaftState',
   ...v0,
   /** `votedFor` is -1 if there is no vote. */
@@ -39,18 +39,18 @@ export interface HardState {
 }
 
 export function encodeRaftEntry(entry: RaftEntry): Buffer {
-  return encodeRecord(entryTable, entry)
+  return encodeRecord(entrySchema, entry)
 }
 
 export function decodeRaftEntry(body: Buffer): RaftEntry {
-  return decodeRecord(entryTable, body) as unknown as RaftEntry
+  return decodeRecord(entrySchema, body) as unknown as RaftEntry
 }
 
 export function encodeHardState(state: HardState): Buffer {
-  return encodeRecord(stateTable, { term: state.term, votedFor: state.votedFor ?? -1 })
+  return encodeRecord(stateSchema, { term: state.term, votedFor: state.votedFor ?? -1 })
 }
 
 export function decodeHardState(body: Buffer): HardState {
-  const { term, votedFor } = decodeRecord(stateTable, body)
+  const { term, votedFor } = decodeRecord(stateSchema, body)
   return { term: term as Term, votedFor: votedFor < 0 ? null : (votedFor as NodeId) }
 }

@@ -4,9 +4,9 @@ import type { NodeId, Term } from '../base/ids.ts'
 import { Prng } from '../base/prng.ts'
 import { loadIdentity, newIdentity, saveIdentity } from '../cluster/identity.ts'
 import { MemoryDisk } from '../io/testing/disk.ts'
+import type { FoundRaft } from '../log/crash-recovery/found-segment.ts'
 import { entryKinds } from '../log/journal/journal-format.ts'
-import type { FoundRaft } from '../log/recovery/found-segment.ts'
-import { DiskBackedNodeStore, type DiskBackedNodeStoreDeps } from '../node/node-disk.ts'
+import { NodeDisk, type NodeDiskDeps } from '../node/node-disk.ts'
 import type { RaftSave } from '../node/ports.ts'
 import { encodeHardState } from '../raft/storage.ts'
 import { noteDamage } from './damaged-log.ts'
@@ -50,17 +50,17 @@ describe('a node whose journal shows term 7', () => {
 it('a node writes a term beyond its limit, and the writes after it, only once a higher limit is durable', async () => {
   const disk = new MemoryDisk()
   const written: number[] = []
-  const store = new DiskBackedNodeStore({
+  const storage = new NodeDisk({
     identity: await saveIdentity(disk, { ...identity, termLimit: 50 }),
     termLimit: 50,
-    store: { io: { disk }, whenRoom: (task: () => Promise<unknown>) => task() },
+    logManager: { io: { disk }, whenRoom: (task: () => Promise<unknown>) => task() },
     raft: { save: ({ write }: RaftSave) => written.push(write) },
     fail: assert.ifError,
-  } as unknown as DiskBackedNodeStoreDeps)
+  } as unknown as NodeDiskDeps)
   for (const [write, hardState] of [inTerm(50), inTerm(51), null].entries())
-    store.saveRaft({ do: 'persist', write, hardState, truncateFrom: null, entries: [] })
+    storage.saveRaft({ do: 'persist', write, hardState, truncateFrom: null, entries: [] })
   assert.deepEqual(written, [0])
-  await store.settled()
+  await storage.settled()
   assert.deepEqual(written, [0, 1, 2])
   assert.equal((await loadIdentity(disk))?.termLimit, 1051)
 })

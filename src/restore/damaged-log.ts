@@ -3,9 +3,9 @@
  * cannot keep that knowledge: the next write hides that the corruption was at its end, and its files are reused.
  */
 import { type NodeIdentity, saveIdentity, spareTerms } from '../cluster/identity.ts'
-import { loadRaft } from '../cluster/raft-store.ts'
+import { loadRaft } from '../cluster/raft-storage.ts'
 import type { Disk } from '../io/disk.ts'
-import type { JournalFindings } from '../log/recovery/journal-findings.ts'
+import type { JournalFindings } from '../log/crash-recovery/journal-findings.ts'
 import type { RaftOptions } from '../raft/events.ts'
 
 export const damagedLogText =

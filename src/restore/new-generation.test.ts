@@ -112,9 +112,9 @@ it('a node that is restored late waits for current metadata, and does not record
 it('a restore is not recorded a second time if the metadata could not be saved at the first start', async () => {
   const alone = new Starting('')
   const disk = new MemoryDisk()
-  const store = { io: { disk }, whenRoom: <T>(task: () => Promise<T>) => task() }
+  const logManager = { io: { disk }, whenRoom: <T>(task: () => Promise<T>) => task() }
   const putBack = { ...newIdentity(new Prng(1), node(1)), ...ofOlderState }
-  const first = await noteSegmentId(putBack, alone.restored(), store)
+  const first = await noteSegmentId(putBack, alone.restored(), logManager)
   alone.saveMetadata = async () => {
     throw new TidelogError('DISK_FULL', 'no room')
   }
@@ -123,7 +123,7 @@ it('a restore is not recorded a second time if the metadata could not be saved a
 
   const found = await loadIdentity(disk)
   assert.ok(found !== null)
-  const next = await noteSegmentId(found, alone.restored(), store)
+  const next = await noteSegmentId(found, alone.restored(), logManager)
   alone.saveMetadata = async () => {}
   await alone.start(node(1), next)
   assert.deepEqual([alone.proposed, alone.begun], [['beginLife'], 1])

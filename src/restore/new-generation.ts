@@ -15,7 +15,7 @@ import type { Metadata } from '../cluster/metadata.ts'
 import { done, type Outcome } from '../cluster/outcome.ts'
 import type { Clock } from '../io/clock.ts'
 import type { LogEvent } from '../log/log-hooks.ts'
-import type { LogStore } from '../log/log-store.ts'
+import type { LogManager } from '../log/log-manager.ts'
 import type { SegmentReplica } from '../log/segments/segment-replica.ts'
 import { loadKnownNodes } from '../node/joining/known-nodes.ts'
 import type { Node } from '../node/node.ts'
@@ -47,11 +47,11 @@ export interface NewGenerationDeps {
 export async function noteSegmentId(
   identity: NodeIdentity,
   restored: RaftOptions['restored'],
-  store: Pick<LogStore, 'whenRoom'> & { readonly io: Pick<LogStore['io'], 'disk'> },
+  logManager: Pick<LogManager, 'whenRoom'> & { readonly io: Pick<LogManager['io'], 'disk'> },
 ): Promise<NodeIdentity> {
   if (identity.newLife === goesOn || identity.segmentIdBefore >= 0) return identity
   const segmentIdBefore = metadataAtStart(restored, []).nextSegmentId
-  return store.whenRoom(() => saveIdentity(store.io.disk, { ...identity, segmentIdBefore }))
+  return logManager.whenRoom(() => saveIdentity(logManager.io.disk, { ...identity, segmentIdBefore }))
 }
 
 /**
@@ -62,16 +62,19 @@ export async function noteSegmentId(
 export async function afterLostJournal(
   identity: NodeIdentity,
   restored: RaftOptions['restored'],
-  store: Pick<LogStore, 'settings' | 'isJournalDamaged' | 'findings'> & { readonly io: Pick<LogStore['io'], 'disk'> },
+  logManager: Pick<LogManager, 'settings' | 'isJournalDamaged' | 'findings'> & {
+    readonly io: Pick<LogManager['io'], 'disk'>
+  },
 ): Promise<NodeIdentity> {
-  if (!store.settings.acceptDataLoss || !hasRun(identity) || identity.statelessEra !== notStateless) return identity
+  if (!logManager.settings.acceptDataLoss || !hasRun(identity) || identity.statelessEra !== notStateless)
+    return identity
   const metadata = metadataAtStart(restored, [])
-  const isGone = store.isJournalDamaged && store.findings.damage === 0
+  const isGone = logManager.isJournalDamaged && logManager.findings.damage === 0
   const recorded = metadata.recordedIncarnation(identity.nodeId as NodeId)
   const attempted = Math.max(identity.attempted, identity.confirmed)
   if (!isGone && identity.confirmed <= recorded && recorded <= attempted) return identity
   // Change nothing for a cluster node that was only started without its cluster options.
-  if (((await loadKnownNodes(store.io.disk, identity)) ?? []).length > 0) return identity
+  if (((await loadKnownNodes(logManager.io.disk, identity)) ?? []).length > 0) return identity
   const generation = identity.newLife === goesOn && { newLife: sameEra, segmentIdBefore: metadata.nextSegmentId }
   return { ...identity, ...generation, confirmed: 0, attempted: Math.max(attempted, recorded) }
 }

@@ -149,7 +149,9 @@ export class Replacements {
 
 /** The batches that lie wholly in `[from, to)`, or null if there are none. */
 function batchesWithin(bytes: Buffer, from: Offset, to: Offset, key: string) {
-  let [first, last, end] = [-1, 0, from]
+  let first = -1
+  let last = 0
+  let end = from
   for (let at = 0; at < bytes.length; ) {
     const header = readBatchHeader(bytes, at)
     if (header.baseOffset >= from && endOf(header) <= to) {

@@ -11,7 +11,7 @@ import {
   replica,
   sealedSegment,
   segmentId,
-} from '../cluster/state/record-tables.ts'
+} from '../cluster/state/record-schemas.ts'
 import { type AskNode, nodeApi, toolApi } from '../wire/internal/peer-api.ts'
 import {
   array,

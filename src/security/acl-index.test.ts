@@ -6,8 +6,13 @@ import { AclIndex } from './acl-index.ts'
 
 const { TOPIC } = resourceTypes
 const allow: Acl = {
-  ...{ resourceType: TOPIC, patternType: patternTypes.LITERAL, resourceName: 'orders', principal: 'User:alice' },
-  ...{ host: '*', operation: operations.READ, permission: permissions.ALLOW },
+  resourceType: TOPIC,
+  patternType: patternTypes.LITERAL,
+  resourceName: 'orders',
+  principal: 'User:alice',
+  host: '*',
+  operation: operations.READ,
+  permission: permissions.ALLOW,
 }
 const deny = { ...allow, permission: permissions.DENY }
 const prefixed = { ...allow, patternType: patternTypes.PREFIXED }
@@ -105,8 +110,13 @@ test('the ACL index gives the same decisions as a scan of all ACLs, after random
   const host = fc.constantFrom('*', 'h', 'i')
   const operation = fc.integer({ min: 2, max: 11 })
   const acl = fc.record({
-    ...{ resourceType: fc.constant(TOPIC), patternType: fc.constantFrom(3, 4), resourceName: name, principal, host },
-    ...{ operation, permission: fc.constantFrom(2, 3, 3, 3) },
+    resourceType: fc.constant(TOPIC),
+    patternType: fc.constantFrom(3, 4),
+    resourceName: name,
+    principal,
+    host,
+    operation,
+    permission: fc.constantFrom(2, 3, 3, 3),
   })
   const question = fc.tuple(
     fc.constantFrom('a', 'abc', 'abcd', 'c'),

@@ -15,7 +15,8 @@ export function subnetOf(host: string): string | null {
   const address = base === undefined ? null : javaFormOf(base)
   if (address === null) return null
   const isMapped = host.includes(':') && !address.includes(':')
-  const [bits, count] = [bitsOf(address), Number(length) - (isMapped ? 96 : 0)]
+  const bits = bitsOf(address)
+  const count = Number(length) - (isMapped ? 96 : 0)
   return count >= 0 && count < bits.length ? bits.slice(0, 1 + count) : null
 }
 

@@ -1,5 +1,5 @@
 /**
- * A node's table of the console's sessions. It is in memory only, and has no secret: a session's id is the hash of its
+ * A node's map of the console's sessions. It is in memory only, and has no secret: a session's id is the hash of its
  * secret. Nodes merge each other's changes in any order. An end wins over everything else, and so does the latest use.
  */
 import { hash } from 'node:crypto'
@@ -55,11 +55,11 @@ export interface SessionChanges {
 
 interface Row {
   readonly entry: SessionEntry
-  /** The number of the entry's last change in this table. */
+  /** The number of the entry's last change in this map. */
   readonly change: number
 }
 
-export class SessionTable {
+export class SessionMap {
   readonly #clock: Clock
   /** By id, least recently used first. */
   readonly #rows = new Map<string, Row>()

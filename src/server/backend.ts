@@ -10,12 +10,12 @@ import { fullDiskRemedy, isDiskFull, TidelogError } from '../base/errors.ts'
 import { isFatal } from '../base/faults.ts'
 import type { RequestFacts } from '../broker/broker.ts'
 import type { NodeAddress } from '../cluster/state/nodes.ts'
-import type { NodeRole } from '../cluster/state/record-tables.ts'
+import type { NodeRole } from '../cluster/state/record-schemas.ts'
 import type { BrokerConfigs } from '../config/configs.ts'
 import type { Engine } from '../engine/engine.ts'
 import type { EngineIo } from '../engine/settings.ts'
 import type { LogEvent } from '../log/log-hooks.ts'
-import type { LogStoreSettings } from '../log/log-store.ts'
+import type { LogManagerSettings } from '../log/log-manager.ts'
 import { nodeSettings } from '../node/settings.ts'
 import { whileAlive } from '../platform/clock.ts'
 import { version } from '../platform/version.ts'
@@ -31,7 +31,7 @@ export interface BackendOptions extends Pick<BrokerOptions, 'intercept'> {
   /** Names the storage in error messages, for example `data directory ./data`. */
   readonly place: string
   readonly configs: BrokerConfigs
-  readonly sizes: LogStoreSettings
+  readonly sizes: LogManagerSettings
   readonly hostsWorkers?: boolean | undefined
   readonly log: Logger
   /** Called when the node must stop: the disk failed, or an invariant is broken. Nothing is acknowledged after this. */

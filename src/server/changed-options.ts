@@ -2,7 +2,7 @@
  * Warns when a restart changes a node's roles or rack. That is allowed, but also happens when an operator forgets an
  * option.
  */
-import type { NodeRole } from '../cluster/state/record-tables.ts'
+import type { NodeRole } from '../cluster/state/record-schemas.ts'
 
 interface Placement {
   /** Undefined if the node has both roles. */
@@ -17,7 +17,8 @@ interface Placement {
 export function changedOptions(before: Placement | undefined, now: Placement): string[] {
   if (before === undefined) return []
   const warnings: string[] = []
-  const [old, roles] = [rolesText(before), rolesText(now)]
+  const old = rolesText(before)
+  const roles = rolesText(now)
   if (old !== roles) {
     const effect = before.role === 'broker' ? ', so it now receives replicas' : ''
     warnings.push(

@@ -37,7 +37,7 @@ import { isRollbackDue, settleRollback } from './rolled-back.ts'
 import { foundersOf, ownAddress } from './settings/cluster-settings.ts'
 
 /** The connections to the other nodes, over any transport. */
-export type PeerLinks = Pick<PeerNetwork, 'addresses' | 'open' | 'send' | 'call' | 'close' | 'whenRefused'> &
+export type ClusterPeers = Pick<PeerNetwork, 'addresses' | 'open' | 'send' | 'call' | 'close' | 'whenRefused'> &
   Partial<Pick<PeerNetwork, 'refuseDisks' | 'complaints'>>
 
 export interface ClusterAttachment {
@@ -46,7 +46,7 @@ export interface ClusterAttachment {
    * The connections to the other nodes. They respond to handshakes at once, and carry regular traffic after `open`. The
    * caller must close them.
    */
-  readonly peers: PeerLinks
+  readonly peers: ClusterPeers
   /** Lets a `--stateless` node discover the other nodes. Undefined for other nodes. */
   readonly neighbors?: Neighbors
   /** Overrides the production settings of the node. */

@@ -5,7 +5,7 @@ import type { InterceptQueueCall } from '../broker/request/intercept.ts'
 import { nodeLogSettings } from '../engine/settings.ts'
 import type { Clock } from '../io/clock.ts'
 import type { Disk } from '../io/disk.ts'
-import type { LogStoreSettings } from '../log/log-store.ts'
+import type { LogManagerSettings } from '../log/log-manager.ts'
 import { nodeClock } from '../platform/clock.ts'
 import { CpuShortage } from '../platform/cpu-shortage.ts'
 import { openFilesLimit } from '../platform/open-files.ts'
@@ -20,7 +20,7 @@ export interface Host {
   readonly disk: Disk | null
   /** The clock for the engine and the broker. Listeners always use the machine's clock. */
   readonly clock: Clock
-  readonly sizes: LogStoreSettings
+  readonly sizes: LogManagerSettings
   /** Whether the add-ons in C may be compiled and loaded. */
   readonly usesAddOns: boolean
   /** Whether a job can crash this process, and be delivered again after a restart. */

@@ -16,7 +16,7 @@ import { HttpAuthenticator } from './http/authenticator.ts'
 import { consolePages } from './http/console/pages.ts'
 import { AllowedHosts } from './http/hosts.ts'
 import { EventLoopDelay } from './http/loop-delay.ts'
-import { loadCatalog, loadRegistry, RouteTable } from './http/routes/table.ts'
+import { loadCatalog, loadRegistry, RouteFinder } from './http/routes/finder.ts'
 import { HttpServer } from './http/server.ts'
 import { HttpAuditLog } from './http/writes/audit-log.ts'
 import { HttpWriteService } from './http/writes/service.ts'
@@ -217,8 +217,8 @@ interface OpenedListeners {
   readonly text: CountedListener | null
 }
 
-const allRoutes = new RouteTable(true)
-const basicRoutes = new RouteTable(false)
+const allRoutes = new RouteFinder(true)
+const basicRoutes = new RouteFinder(false)
 
 /** A node whose console is off never loads the console's routes. */
 const routesFor = (settings: Settings) => (settings.console === 'off' ? basicRoutes : allRoutes)
@@ -268,7 +268,7 @@ function serveRoutes(
     onFault: (error, path) => (isFatal(error) ? onFatal(asError(error)) : reportFault(backend, error, path)),
   })
   opened.defer(() => writes.close(graceMsMax))
-  const build = async ({ pace, lookupPace }: HttpServer, routes: RouteTable) => {
+  const build = async ({ pace, lookupPace }: HttpServer, routes: RouteFinder) => {
     const [{ buildApp }, router] = await Promise.all([import('./http/app.ts'), routes.load()])
     const onFault = (error: unknown, path: string) => reportFault(backend, error, path)
     return buildApp({ subject, router, loadRegistry, loadCatalog, waits, callers, pace, lookupPace, onFault })

@@ -9,7 +9,8 @@ import type { Logger } from './logging/log.ts'
 import { awaitOwnName } from './own-name.ts'
 import { readSettings } from './settings/settings.ts'
 
-const [own, old] = ['127.0.0.1', '192.0.2.1']
+const own = '127.0.0.1'
+const old = '192.0.2.1'
 
 /** Restarts node 3, the preferred leader of the partition. */
 async function replaced(opened: ResourceStack, replicas: number[], resolve: () => Promise<string[]>) {

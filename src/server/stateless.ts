@@ -77,14 +77,20 @@ export class StatelessNodeLifecycle {
   async enter(nodeId: NodeId, neighbors: Neighbors | null, discard = this.#reopening.discard): Promise<Entry> {
     const { settings, host, health, signal } = this.#startup
     const log = this.#startup.log.child({ component: 'stateless' })
-    const [store, disk] = [this.#store, this.#disk]
+    const store = this.#store
+    const disk = this.#disk
     // Only a node that may create the cluster creates the folder of a directory-based object store. For any other node,
     // a missing folder means an unmounted volume.
     if (settings.cluster?.join === undefined && (await statelessIdentity(disk)) === null)
       await asConfig(store.found?.())
     const entry = await whileAlive(() =>
       enterStateless({
-        ...{ nodeId, neighbors, discard, store, disk, signal },
+        nodeId,
+        neighbors,
+        discard,
+        store,
+        disk,
+        signal,
         clock: host.clock,
         random: nodeRandom,
         named: typeof settings.restore === 'string' ? settings.restore : null,

@@ -10,7 +10,8 @@ export interface BatchInChunks {
 
 /** Together, the chunks must be whole batches that were verified. */
 export function* batchesIn(chunks: readonly Buffer[]): Generator<BatchInChunks> {
-  let [index, at] = [0, 0]
+  let index = 0
+  let at = 0
   const peek = (length: number): Rope => {
     const views: Buffer[] = []
     for (let i = index, from = at, left = length; left > 0; i++, from = 0) {

@@ -32,7 +32,8 @@ class Line {
 
   /** `takesMs`: from its first byte to its last. */
   send(from: number, use: FrameUse, takesMs = 0): void {
-    const [own, { coming }] = [this.ends[from] as End, this.ends[1 - from] as End]
+    const own = this.ends[from] as End
+    const { coming } = this.ends[1 - from] as End
     if (use === 'message') own.keepAlive.sentMessage(this.nowMs)
     own.traffic.spokeAtMs = this.nowMs
     own.sent++
@@ -79,7 +80,8 @@ describe('keep-alives between nodes', () => {
 
   it('detect a dead idle connection within 1.5 s of the next message, or within 6.5 s without one', () => {
     for (let idleForMs = 10_000; idleForMs < 15_000; idleForMs += 330) {
-      const [data, control] = [new Line('data'), new Line('control')]
+      const data = new Line('data')
+      const control = new Line('control')
       for (const line of [data, control]) {
         line.run(idleForMs)
         line.isCut = true

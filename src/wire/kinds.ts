@@ -24,7 +24,7 @@ export const betweenNodes = { apiKey: -1, flexibleSince: 0, versions: peerVersio
 /** One kind of message in a union. `Fields` is the message without its `type`. */
 export interface Kind<Fields> {
   readonly code: number
-  readonly table: Message
+  readonly schema: Message
   /**
    * Converts a message to the object that its schema encodes. Record batches are left out: on the wire they follow the
    * encoded fields, in their stored format.
@@ -34,16 +34,16 @@ export interface Kind<Fields> {
 }
 
 /** Defines a message kind whose fields are exactly those of its schema. */
-export function kind<T extends Message>(code: number, table: T): Kind<Body<T>>
+export function kind<T extends Message>(code: number, schema: T): Kind<Body<T>>
 /** Defines a message kind whose fields need converting to and from its schema, or which carries record batches. */
 export function kind<T extends Message, Fields>(
   code: number,
-  table: T,
+  schema: T,
   toRow: (fields: Fields) => Draft<T> & object,
   fromRow: (row: Body<T>, batches: readonly StoredBatch[]) => Fields,
 ): Kind<Fields>
-export function kind(code: number, table: Message, toRow: unknown = same, fromRow: unknown = same): unknown {
-  return { code, table, toRow, fromRow }
+export function kind(code: number, schema: Message, toRow: unknown = same, fromRow: unknown = same): unknown {
+  return { code, schema, toRow, fromRow }
 }
 
 const same = (fields: object): object => fields
@@ -78,17 +78,17 @@ export class PeerMessageUnionCodec<M extends Union> {
 
   /** Writes a message without its batches. */
   write(to: WireWriter, version: number, message: M): void {
-    const { table, toRow } = this.#kindOf(message)
-    writeBody(table, version, to, toRow(message) as Draft<Message>)
+    const { schema, toRow } = this.#kindOf(message)
+    writeBody(schema, version, to, toRow(message) as Draft<Message>)
   }
 
   /** Reads a message. Throws `ProtocolError` for bytes that `write` could not have produced. */
   read(code: number, from: WireReader, version: number, batches: readonly StoredBatch[]): M {
     const entry = this.#byCode.get(code)
-    if (entry === undefined || entry[1].table.versions[0] > version)
+    if (entry === undefined || entry[1].schema.versions[0] > version)
       throw new ProtocolError(`messages of kind ${code} are not known`)
-    const [type, { table, fromRow }] = entry
-    const row = readBody(table, version, from) as never
+    const [type, { schema, fromRow }] = entry
+    const row = readBody(schema, version, from) as never
     from.finish()
     // Sets `type` in place: the object is new, and copying it would cost more than decoding it.
     const message = fromRow(row, batches) as { type?: string }

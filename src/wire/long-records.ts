@@ -39,8 +39,8 @@ type RowWriter = (output: Output, row: Row) => Steps<void> | null
  * the encoder may yield between such elements. The value must not change during the encoding. The schema must be
  * flexible (compact), as all on-disk schemas are.
  */
-export function longRecordEncoder<M extends Message>(table: M, version: number, path: readonly string[]) {
-  const write = rowWriter(table.body, version, path)
+export function longRecordEncoder<M extends Message>(schema: M, version: number, path: readonly string[]) {
+  const write = rowWriter(schema.body, version, path)
   return function* (prefix: Buffer, draft: Draft<M>): Steps<Buffer> {
     const output: Output = { to: new WireWriter(), pieces: [prefix], meter: new WorkSliceCounter() }
     yield* write(output, draft as Row) ?? []
@@ -82,7 +82,8 @@ function cut(output: Output): void {
 
 function* joined(pieces: readonly Buffer[]): Steps<Buffer> {
   const whole = Buffer.allocUnsafe(pieces.reduce((sum, { length }) => sum + length, 0))
-  let [at, pausedAt] = [0, 0]
+  let at = 0
+  let pausedAt = 0
   for (const piece of pieces) {
     at += piece.copy(whole, at)
     if (at - pausedAt < copiedBytesMax) continue

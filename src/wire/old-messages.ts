@@ -55,7 +55,8 @@ function readMessage(list: WireReader, { crc32 }: MessageCodecs) {
   const bytes = list.bytes(Math.max(list.length32(), 0))
   const from = new WireReader(ropeOf(bytes))
   if (from.int32() >>> 0 !== crc32(bytes.subarray(4))) throw new ProtocolError('it has a wrong checksum')
-  const [magic, attributes] = [from.int8(), from.int8()]
+  const magic = from.int8()
+  const attributes = from.int8()
   const timestamp = magic === 0 ? -1n : from.bytes(8).readBigInt64BE()
   const nullable = (length: number) => (length < 0 ? null : from.bytes(length))
   return { offset, magic, attributes, timestamp, key: nullable(from.length32()), value: nullable(from.length32()) }
@@ -70,7 +71,8 @@ function batchOf(outer: Message, codecs: MessageCodecs): Buffer {
     const list = new WireReader(ropeOf(codecs.decompress(codec, packed, decompressedBytesMax)))
     while (list.remaining > 0) messages.push(readMessage(list, codecs))
   }
-  const [first, last] = [messages[0], messages.at(-1)]
+  const first = messages[0]
+  const last = messages.at(-1)
   if (first === undefined || last === undefined) throw new ProtocolError('it has no records')
   const lastOffsetDelta = last.offset - first.offset
   if (lastOffsetDelta >= 2 ** 31 || messages.some(({ offset }, i) => offset <= (messages[i - 1]?.offset ?? -1)))
@@ -80,7 +82,9 @@ function batchOf(outer: Message, codecs: MessageCodecs): Buffer {
   const batch = buildBatch([], {
     // Inner offsets are absolute in format 0, and relative in format 1. Compaction leaves gaps in both.
     baseOffset: outer.magic === 0 ? first.offset : outer.offset - lastOffsetDelta,
-    ...{ lastOffsetDelta, logAppendTime, recordCount: messages.length },
+    lastOffsetDelta,
+    logAppendTime,
+    recordCount: messages.length,
     compression: { codec, compress: () => codecs.compress(codec, null, plain) },
   })
   const newest = logAppendTime ? outer : messages.reduce((a, b) => (b.timestamp > a.timestamp ? b : a))

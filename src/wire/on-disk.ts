@@ -12,9 +12,9 @@ import { WireWriter } from './writer.ts'
 export const onDisk = { apiKey: -1, flexibleSince: 0 } as const
 
 /** Encodes an on-disk structure, by default in the newest schema version that this build knows. */
-export function encodeRecord<M extends Message>(table: M, value: Draft<M>, version = table.versions[1]): Buffer {
+export function encodeRecord<M extends Message>(schema: M, value: Draft<M>, version = schema.versions[1]): Buffer {
   const writer = new WireWriter()
-  writeBody(table, version, writer, value)
+  writeBody(schema, version, writer, value)
   return flattenRope(writer.finish())
 }
 
@@ -22,9 +22,9 @@ export function encodeRecord<M extends Message>(table: M, value: Draft<M>, versi
  * Like `encodeRecord`, but returns several buffers. A very large bytes field is not copied, and must not change while
  * the buffers are in use.
  */
-export function encodeRecordPieces<M extends Message>(table: M, value: Draft<M>): readonly Buffer[] {
+export function encodeRecordPieces<M extends Message>(schema: M, value: Draft<M>): readonly Buffer[] {
   const writer = new ZeroCopyWriter()
-  writeBody(table, table.versions[1], writer, value)
+  writeBody(schema, schema.versions[1], writer, value)
   return writer.finish().chunks
 }
 
@@ -38,9 +38,9 @@ class ZeroCopyWriter extends WireWriter {
 }
 
 /** Reads what `encodeRecord` wrote; throws `ProtocolError` for anything else. */
-export function decodeRecord<M extends Message>(table: M, bytes: Buffer, version = table.versions[1]): Body<M> {
+export function decodeRecord<M extends Message>(schema: M, bytes: Buffer, version = schema.versions[1]): Body<M> {
   const reader = new WireReader(ropeOf(bytes), Number.POSITIVE_INFINITY)
-  const value = readBody(table, version, reader)
+  const value = readBody(schema, version, reader)
   reader.finish()
   return value
 }

@@ -374,9 +374,9 @@ function commonVersion({ from, to }: { readonly from: number; readonly to: numbe
 function readIntroduction<M extends typeof hello | typeof welcome>(
   frame: ReceivedFrame,
   kind: number,
-  table: M,
+  schema: M,
 ): Body<M> {
-  const body = read(frame, kind, table) as Hello | Welcome
+  const body = read(frame, kind, schema) as Hello | Welcome
   if (body.magic !== magic) throw new ProtocolError('the peer is not a tidelog node')
   if (body.nonce.length !== nonceBytes) throw new ProtocolError('a node introduced itself without a nonce')
   return body as Body<M>
@@ -403,14 +403,14 @@ const proofsIn = (body: Body<typeof proof>) => [body.proof, ...body.otherProofs]
 
 const headOf = ({ chunks }: PeerFrame): Buffer => (chunks[0] as Buffer).subarray(headFrom)
 
-function write<M extends Message>(kind: number, table: M, body: Parameters<typeof writeBody<M>>[3]): PeerFrame {
-  return writePeerFrame(kind, to => writeBody(table, 0, to, body))
+function write<M extends Message>(kind: number, schema: M, body: Parameters<typeof writeBody<M>>[3]): PeerFrame {
+  return writePeerFrame(kind, to => writeBody(schema, 0, to, body))
 }
 
-function read<M extends Message>(frame: ReceivedFrame, kind: number, table: M): Body<M> {
+function read<M extends Message>(frame: ReceivedFrame, kind: number, schema: M): Body<M> {
   if (frame.kind !== kind) throw new ProtocolError('a node did not introduce itself')
   const from = new WireReader(ropeOf(frame.head))
-  const body = readBody(table, 0, from)
+  const body = readBody(schema, 0, from)
   from.finish()
   return body
 }

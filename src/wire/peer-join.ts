@@ -55,38 +55,38 @@ const forEver = { apiKey: -1, flexibleSince: 0, versions: [0, 0] } as const
 const nodeId = int32 as Type<NodeId>
 const nodes = array(struct({ nodeId, host: string, port: int32 }))
 
-const joinTable = message({
+const joinSchema = message({
   name: 'JoinResponse',
   ...forEver,
   body: { outcome: int8, why: string, clusterId: uuid, nodeId, nodes, storeUrl: tagged(0, 0, string, '') },
 })
-const addressesTable = message({ name: 'PeerAddresses', ...forEver, body: { nodes } })
+const addressesSchema = message({ name: 'PeerAddresses', ...forEver, body: { nodes } })
 
 export function writeJoinResponse(response: JoinResponse): PeerFrame {
   const outcome = enumIndexOf(outcomes, response.is)
   const body = { why: '', clusterId: noTopicId, nodeId: anyNode, nodes: [], ...response, outcome }
-  return writePeerFrame(connectionKinds.joinResponse, to => writeBody(joinTable, 0, to, body))
+  return writePeerFrame(connectionKinds.joinResponse, to => writeBody(joinSchema, 0, to, body))
 }
 
 /** Throws `ProtocolError` for any other frame. */
 export function readJoinResponse(frame: ReceivedFrame): JoinResponse {
   if (frame.kind !== connectionKinds.joinResponse) throw new ProtocolError('a node did not respond to a join')
-  const { outcome, why, ...admitted } = read(joinTable, frame)
+  const { outcome, why, ...admitted } = read(joinSchema, frame)
   const is = enumValueAt(outcomes, outcome)
   return is === 'admitted' ? { is, ...admitted } : { is, why }
 }
 
 export function writeAddresses(nodes: readonly PeerAddress[]): PeerFrame {
-  return writePeerFrame(connectionKinds.addresses, to => writeBody(addressesTable, 0, to, { nodes }))
+  return writePeerFrame(connectionKinds.addresses, to => writeBody(addressesSchema, 0, to, { nodes }))
 }
 
 export function readAddresses(frame: ReceivedFrame): readonly PeerAddress[] {
-  return read(addressesTable, frame).nodes
+  return read(addressesSchema, frame).nodes
 }
 
-function read<M extends Message>(table: M, frame: ReceivedFrame): Body<M> {
+function read<M extends Message>(schema: M, frame: ReceivedFrame): Body<M> {
   const from = new WireReader(ropeOf(frame.head))
-  const body = readBody(table, 0, from)
+  const body = readBody(schema, 0, from)
   from.finish()
   return body
 }

@@ -118,7 +118,8 @@ export function writePeerBytes(kind: number, writeHead: (to: WireWriter) => void
 export function readPeerFrame(frame: ArrivedFrame): ReceivedFrame {
   if (frame.length < preambleBytes) throw new ProtocolError('a frame between nodes is too short')
   const preamble = startingWith(frame, preambleBytes)
-  const [kind, body] = [preamble[0] as number, preamble[1] as number]
+  const kind = preamble[0] as number
+  const body = preamble[1] as number
   const headEnd = preambleBytes + preamble.readUInt32BE(2)
   if (headEnd > frame.length) throw new ProtocolError('a frame between nodes ends within its head')
   const head = peekRope(frame, preambleBytes, headEnd)

@@ -43,7 +43,9 @@ export function verifyBatches(bytes: Buffer, expected: ExpectedBatches): Verifie
 
 export function verifyInScript(bytes: Buffer, state: Float64Array): void {
   const [base = 0, leaderEpoch, limit = 0, untilMs = 0, enoughBytes = 0] = state
-  let [offset, at, maxTimestamp] = [base, 0, -1]
+  let offset = base
+  let at = 0
+  let maxTimestamp = -1
   while (at < enoughBytes && at + batchHeaderBytes <= bytes.length) {
     const next = at + batchPrefixBytes + bytes.readInt32BE(at + 8)
     const end = offset + bytes.readInt32BE(at + 23) + 1

@@ -118,7 +118,8 @@ it('health warns of a deny ACL whose user name can match no password, token or c
 
 it('the CLI and the APIs refuse to add a password user whose name has `tidelog.token.user.prefix`', async () => {
   await using broker = await startBroker({ ...common, configs })
-  const [password, file] = [join(dir.path, 'password'), join(dir.path, 'users.yaml')]
+  const password = join(dir.path, 'password')
+  const file = join(dir.path, 'users.yaml')
   await writeFile(password, 'secret')
   await writeFile(file, 'users:\n  - { name: "sso:boss", passwordFile: password }\n')
   const add = (name: string) => cliOf(broker).run(['user', 'add', name, '--password-file', password])

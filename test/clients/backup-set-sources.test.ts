@@ -62,7 +62,8 @@ describe('a set of a standalone broker', () => {
 
   it('is incomplete for as long as the broker has a corrupt file, and then gets the repaired one', async () => {
     await using dir = await tempDir()
-    const [dataDir, folder] = [join(dir.path, 'data'), join(dir.path, 'sets')]
+    const dataDir = join(dir.path, 'data')
+    const folder = join(dir.path, 'sets')
     await using broker = await Tidelog.start({ dataDir, set: small })
     const cli = new Cli(broker.address)
     await cli.text(words('topic create orders --config tidelog.segment.records=1'))

@@ -29,7 +29,8 @@ describe('a set of all nodes', () => {
   after(nodes.stop)
 
   it('has every node, also a learner without the broker role, and links the unchanged files of the last set', async () => {
-    const [first, second] = [await backUp(nodes.cli, at('linked')), await backUp(nodes.cli, at('linked'))]
+    const first = await backUp(nodes.cli, at('linked'))
+    const second = await backUp(nodes.cli, at('linked'))
     assert.deepEqual([second.complete, second.parts.map(({ node }) => node)], [true, [1, 2, 3, 4]])
     const seals = filesIn(first.path, '.seal')
     assert.ok(seals.some(path => path.startsWith('node-4')))
@@ -142,7 +143,8 @@ describe('a set of all nodes', () => {
 
   it('saves the other nodes if one is down, deletes nothing, and is not counted or chosen later', async () => {
     const folder = at('lacking')
-    const [first, second] = [await backUp(nodes.cli, folder), await backUp(nodes.cli, folder)]
+    const first = await backUp(nodes.cli, folder)
+    const second = await backUp(nodes.cli, folder)
     await nodes.cluster.node(4).kill()
     const lacking = await backUp(nodes.cli, `${folder} --keep 1`, 1)
     assert.deepEqual([lacking.parts.length, lacking.missingNodes, setsIn(folder).length], [3, [4], 3])

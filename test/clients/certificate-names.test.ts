@@ -58,7 +58,8 @@ describe('a broker whose certificate has host names but no IP address', () => {
   })
 
   it('is rejected with a host name mismatch by a CLI command that is given its IP address', async () => {
-    const [named, numeric] = [`localhost:${tidelog.port}`, `127.0.0.1:${tidelog.port}`]
+    const named = `localhost:${tidelog.port}`
+    const numeric = `127.0.0.1:${tidelog.port}`
     for (const { code, stderr } of [
       await run(named, ['topic', 'ls', '-b', numeric]),
       await run(named, ['topic', 'ls'], numeric),

@@ -78,7 +78,8 @@ for (const words of [
 }
 
 it('`link copy`, `produce` and `consume` keep running when their OAuth tokens expire', async () => {
-  let [isDown, user] = [false, 'admin']
+  let isDown = false
+  let user = 'admin'
   using provider = await tokenEndpoint(() =>
     isDown ? [503, {}] : [200, { access_token: tokenFor(4, 'tidelog', user) }],
   )
@@ -98,7 +99,8 @@ it('`link copy`, `produce` and `consume` keep running when their OAuth tokens ex
     '--topics',
     't',
   ])
-  const [producer, consumer] = [cli.start(['produce', 't']), cli.start(['consume', 't', '-g', 'g', '--follow'])]
+  const producer = cli.start(['produce', 't'])
+  const consumer = cli.start(['consume', 't', '-g', 'g', '--follow'])
   for (const { child } of [link, producer, consumer]) cleanups.defer(() => void child.kill('SIGKILL'))
   let sent = 0
   const roundTrip = async () => {

@@ -64,7 +64,8 @@ it('consume decodes records with a schema as JSON, and keeps the raw bytes avail
 it("`schema import` keeps the source's schema ids, reports conflicts, and can be repeated", async () => {
   await using source = await startBroker({ http: true, users: { admin: 'p@ss' } })
   await using target = await startBroker({ http: true })
-  const [old, own] = [registryAt(source.schemaRegistry, basic('admin', 'p@ss')), registryAt(target.schemaRegistry)]
+  const old = registryAt(source.schemaRegistry, basic('admin', 'p@ss'))
+  const own = registryAt(target.schemaRegistry)
   await old.add('z/part', avroOf('a'))
   await old.add('a-whole', referring('z/part'))
   await old.add('gone', avroOf('gone'))
@@ -100,7 +101,8 @@ it("`schema import` keeps the source's schema ids, reports conflicts, and can be
 it('`schema import` handles throttling and pagination, and fails at a 404 that comes from a proxy', async () => {
   const subjects = Array.from({ length: 120 }, (_, n) => `s${n + 1}`)
   const sloppy = JSON.stringify({ type: 'record', name: 'Old', fields: [{ name: 'a', type: 'int', default: null }] })
-  let [count, isProxyConfused] = [0, true]
+  let count = 0
+  let isProxyConfused = true
   await using server = createServer((request, response) => {
     const { pathname, searchParams } = new URL(request.url ?? '', 'http://localhost')
     const [, , area, subject, , version] = pathname.split('/')

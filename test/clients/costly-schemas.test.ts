@@ -35,7 +35,8 @@ for (const limitMib of [0, 256]) {
     if (limitMib > 0 && group === null) return t.skip('this user may not make a memory cgroup')
     await using dir = await tempDir()
     await using broker = await Tidelog.start({ dataDir: dir.path, httpPort: 0, ...(group && { under: group.under }) })
-    const [registry, api] = [registryAt(`http://127.0.0.1:${broker.httpPort}`), apiAt(broker.httpPort)]
+    const registry = registryAt(`http://127.0.0.1:${broker.httpPort}`)
+    const api = apiAt(broker.httpPort)
     await api('POST', '/api/v1/topics', { name: 't' })
     const produce = async (value: Buffer) =>
       assert.equal(

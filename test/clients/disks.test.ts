@@ -67,7 +67,8 @@ it('a machine with two disks joins a cluster, and each disk is a node of it', as
   await using folder = await tempDir()
   const [first = '', a = '', b = '', secret = ''] = ['first', 'a', 'b', 'secret'].map(name => join(folder.path, name))
   await writeFile(secret, 'a secret of sixteen bytes and more')
-  const [contact, own] = [await steadyPort(), await steadyPorts([0, 100])]
+  const contact = await steadyPort()
+  const own = await steadyPorts([0, 100])
   const peerFlags = (port: number) => ['--peer-port', String(port), '--cluster-secret-file', secret]
   await using founder = await Tidelog.start({ dataDir: first, flags: peerFlags(contact) })
   await produce(founder, 'one')

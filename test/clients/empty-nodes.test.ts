@@ -9,7 +9,8 @@ import { eventually } from '../support/waiting.ts'
 describe('a node with an empty data directory', () => {
   it('joins a recovered cluster that contacts it, even if all nodes in its `--peers` are empty too', async () => {
     await using at = await site()
-    const [fourth, fifth] = [await at.joiner('fourth', 1), await at.joiner('fifth', 1)]
+    const fourth = await at.joiner('fourth', 1)
+    const fifth = await at.joiner('fifth', 1)
     await Promise.all([fourth.ready(), fifth.ready()])
     await cliAt(fourth).text(['topic', 'config', 'safe', '--replication-factor', '5'])
     await healthy(fourth)

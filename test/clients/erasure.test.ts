@@ -58,7 +58,8 @@ async function plant(cli: Cli, name: string, ...configs: string[]): Promise<void
 
 test('deleted, trimmed and expired records are erased from all disks and the object store, but not from backups', async () => {
   await using dir = await tempDir()
-  const [store, backups] = [join(dir.path, 'store'), join(dir.path, 'backups')]
+  const store = join(dir.path, 'store')
+  const backups = join(dir.path, 'backups')
   const sets = Object.entries(set).flatMap(([name, value]) => ['--set', `${name}=${value}`])
   await using cluster = await LocalCluster.start(['--store', store, ...sets])
   const cli = new Cli(`127.0.0.1:${cluster.node(1).kafka}`)

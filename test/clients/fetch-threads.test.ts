@@ -302,7 +302,8 @@ describe('old records that threads read and send', { skip }, () => {
     const [{ bytes }] = (await fetchAll(client, 'rotten', [0], 200_100)) as [Answer]
     const { path, at } = placeOf(bytes.subarray(1000, 1100))
     flip(path, at + 2 * bytes.length)
-    const [first, second] = [await client.fetch('rotten', 0, 0), await client.fetch('rotten', 0, 2)]
+    const first = await client.fetch('rotten', 0, 0)
+    const second = await client.fetch('rotten', 0, 2)
     assert.deepEqual([first.batches.length, second.error], [2, 'CORRUPT_MESSAGE'])
   })
 
@@ -341,7 +342,8 @@ async function produce(client: KafkaClient, topic: string, batch: Buffer, partit
 it('a broker with threads responds to seeded fetches as one without, and counts the same bytes', { skip }, async () => {
   await using dir = await tempDir()
   const prng = new Prng(Number(process.env['TEST_SEED'] ?? 1))
-  const [dataDir, copy] = [join(dir.path, 'threads'), join(dir.path, 'none')]
+  const dataDir = join(dir.path, 'threads')
+  const copy = join(dir.path, 'none')
   const set = { 'tidelog.log.cache.bytes': cacheBytes, 'log.cleaner.backoff.ms': 200, 'tidelog.erase.within.ms': 1000 }
   const someBytes = () => prng.pick([50, 3000, 30_000, 90_000, 300_000])
   const ends = new Map<string, number>()

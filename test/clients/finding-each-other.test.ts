@@ -50,7 +50,8 @@ it('a TLS cluster with 300 ms round trips survives a kill of its controller, whi
   cluster.setRoundTrip(300)
   await cluster.startAll()
   await createTopic(cluster, 'tides')
-  const [first, second] = [cluster.node(1), cluster.node(2)]
+  const first = cluster.node(1)
+  const second = cluster.node(2)
   for (let end = 1; end <= 3; end++) assert.equal(await write(cluster, 'tides'), end)
   assert.match(second.said, /node 1 is the controller/)
   assert.doesNotMatch(second.said, /is down/)
@@ -84,7 +85,8 @@ it('nodes that are short of CPU reconnect to each other while clients keep openi
   try {
     for (const { port } of cluster.nodes) for (let i = 0; i < 20; i++) dial(port)
     await eventually(waitMs, 'clients that keep the nodes busy', () => handshakes >= 6)
-    const [first, second] = [cluster.node(1).process, cluster.node(2).process]
+    const first = cluster.node(1).process
+    const second = cluster.node(2).process
     await freeze(first.pid)
     await second.logs(/lost the connection with another node/, waitMs)
     first.signal('SIGCONT')

@@ -36,8 +36,13 @@ it('a group migrates from the classic to the consumer protocol and back under lo
   }
   const startNew = async (clientId: string) => {
     const consumer = new Consumer({
-      ...{ clientId, groupId: 'shop', groupProtocol: 'consumer', bootstrapBrokers: [tidelog.address] },
-      ...{ deserializers: stringDeserializers, maxWaitTime: 100, autocommit: false },
+      clientId,
+      groupId: 'shop',
+      groupProtocol: 'consumer',
+      bootstrapBrokers: [tidelog.address],
+      deserializers: stringDeserializers,
+      maxWaitTime: 100,
+      autocommit: false,
     })
     running.set(clientId, () => consumer.close(true))
     const stream = await consumer.consume({ topics: ['orders'], mode: 'committed', fallbackMode: 'earliest' })

@@ -49,7 +49,12 @@ async function scene(context: TestContext, isStateless: boolean, version: 1 | 2 
     return ground.finish(viewCurrentCluster(engine, () => engine.topics(), 10))
   }
   return {
-    ...{ ground, run, coordinator, leader, third, health },
+    ground,
+    run,
+    coordinator,
+    leader,
+    third,
+    health,
     commit: () => retried(() => server.end(who, true)),
     async begin() {
       if (version === 1) await retried(() => server.add(who, 't', 0))

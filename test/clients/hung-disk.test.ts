@@ -62,7 +62,8 @@ describe('a hung disk', { skip: withoutFailingDrive, concurrency: true }, () => 
     using drive = new FailingDrive()
     await using dir = await tempDir()
     await using cluster = await Machines.layOut({ dir: dir.path, canBeCut: false, set })
-    const [well, sick] = [cluster.node(1), cluster.node(2)]
+    const well = cluster.node(1)
+    const sick = cluster.node(2)
     sick.options = { ...sick.options, dataDir: `${drive.path}/data` }
     await cluster.startAll()
     await using client = await KafkaClient.connect(sick.port)

@@ -53,7 +53,8 @@ async function moveTo(cluster: Machines, leader: number): Promise<void> {
 
 /** A producer that keeps its epoch, and whose requests a test sends on any connection. */
 async function producerAt(first: KafkaClient) {
-  let [producerId, producerEpoch] = [-1, -1]
+  let producerId = -1
+  let producerEpoch = -1
   await eventually(waitMsMax, 'a producer id', async () => {
     const response = await first.call(apis.initProducerId, 4, { transactionalId, transactionTimeoutMs: 600_000 })
     ;({ producerId, producerEpoch } = response)
@@ -127,7 +128,8 @@ for (const hasOneAddress of [false, true]) {
     await using cluster = await start(dir.path, hasOneAddress)
     const kafka = new Kafka({ brokers: [`127.0.0.1:${cluster.node(1).port}`], logLevel: logLevel.NOTHING })
     const producer = kafka.producer({ transactionalId, idempotent: true, maxInFlightRequests: 1 })
-    let [committed, isMoving] = [0, true]
+    let committed = 0
+    let isMoving = true
     const commit = async () => {
       const transaction = await producer.transaction()
       await transaction.send({ topic: 't', messages: [{ value: String(committed) }] })

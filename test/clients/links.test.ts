@@ -50,7 +50,8 @@ it('consumer groups resume at their offsets on the target cluster after `link pr
 }, async () => {
   await using source = await startCluster({ configs })
   await using target = await startCluster({ configs, oneAddress: true })
-  const [atSource, atTarget] = [new Cli(source.bootstrap), new Cli(target.bootstrap)]
+  const atSource = new Cli(source.bootstrap)
+  const atTarget = new Cli(target.bootstrap)
   await source.createTopic('orders', { partitions: 3 })
   let count = 0
   const write = async (cli: Cli) => {
@@ -116,7 +117,8 @@ it('`link promote` refuses a stale copy of a topic, and succeeds once that topic
   await using target = await Tidelog.start({ dataDir: join(dir.path, 'target') })
   await using there = await KafkaClient.connect(source.port)
   await using here = await KafkaClient.connect(target.port)
-  const [atSource, atTarget] = [new Cli(source.address), new Cli(target.address)]
+  const atSource = new Cli(source.address)
+  const atTarget = new Cli(target.address)
   for (const name of ['early', 'gone', 'orders', 'tmp-1', 'test']) await there.createTopic(name)
   const flags = ['--from', source.address, '--topics', '.*', '--exclude', 'tmp-.*', '--exclude', 'test']
   const promote = (...more: string[]) => atTarget.run(['link', 'promote', ...flags, ...more])

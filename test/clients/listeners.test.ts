@@ -43,7 +43,8 @@ describe('several listeners of one broker', () => {
   it('each have their own certificate and authentication settings', async () => {
     await using dir = await tempDir()
     const authority = await TestAuthority.make(dir.path)
-    const [inside, outside] = [await authority.files('inside'), await authority.files('outside')]
+    const inside = await authority.files('inside')
+    const outside = await authority.files('outside')
     const own = {
       listeners: 'INSIDE://127.0.0.1:0,OUTSIDE://127.0.0.1:0',
       'listener.security.protocol.map': 'INSIDE:SSL,OUTSIDE:SASL_SSL',

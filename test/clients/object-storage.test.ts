@@ -42,7 +42,8 @@ async function outputs(commands: readonly string[], cwd: string, env: Record<str
 }
 
 async function run(store: string, folder: string, credentials: Record<string, string> = {}): Promise<void> {
-  const [port, httpPort] = [await steadyPort(), await steadyPort()]
+  const port = await steadyPort()
+  const httpPort = await steadyPort()
   const commands = steps.map(({ command }) =>
     command
       .replaceAll('bin/tidelog', program)

@@ -23,8 +23,11 @@ describe('nodes on several hosts behind one address', {
 }, () => {
   const cleanups = new AsyncDisposableStack()
   const nodes = new Map<number, Tidelog>()
-  let [dir, address] = ['', '']
-  let [port, httpPort, peerPort] = [0, 0, 0]
+  let dir = ''
+  let address = ''
+  let port = 0
+  let httpPort = 0
+  let peerPort = 0
   let balancer: TcpBalancer
   let cli: Cli
   const leadTo = (...some: number[]) => {

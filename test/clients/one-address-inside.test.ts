@@ -37,10 +37,8 @@ it('kafkajs sees one broker at the shared address, and loses no record while eac
   await cluster.createTopic('orders', { partitions: 6 })
   const retry = { retries: 50, initialRetryTime: 20, maxRetryTime: 200 }
   const kafka = new Kafka({ brokers: cluster.brokers, logLevel: logLevel.NOTHING, retry })
-  const [admin, producer] = [
-    kafka.admin(),
-    kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner, retry }),
-  ]
+  const admin = kafka.admin()
+  const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner, retry })
   await using clients = new AsyncDisposableStack()
   for (const client of [admin, producer]) await clients.adopt(client, () => client.disconnect()).connect()
   const { brokers } = await admin.describeCluster()

@@ -39,14 +39,16 @@ it('users in an inline JAAS config authenticate, and a changed password applies 
 
 it('the users of a JAAS file apply only to a cluster that had the file configured at its first start', async () => {
   await using dir = await tempDir()
-  const [jaas, client] = [join(dir.path, 'jaas.conf'), join(dir.path, 'client.properties')]
+  const jaas = join(dir.path, 'jaas.conf')
+  const client = join(dir.path, 'client.properties')
   const env = { ...image, KAFKA_OPTS: `-Xmx1g -Djava.security.auth.login.config=${jaas}` }
   const createAsAda = async (broker: Tidelog, password: string, topic = password) => {
     const line = `${plain} username="ada" password="${password}";`
     await writeFile(client, `security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=${line}`)
     return (await new Cli(broker.address).run(['topic', 'create', topic, '--client-config', client])).code
   }
-  const [fresh, earlier] = [join(dir.path, 'fresh'), join(dir.path, 'earlier')]
+  const fresh = join(dir.path, 'fresh')
+  const earlier = join(dir.path, 'earlier')
   for (const options of [image, env]) {
     await using broker = await Tidelog.start({ dataDir: earlier, env: options })
     if (options === env) await broker.logs(/no users are read from the JAAS file .*: it cannot be read/)

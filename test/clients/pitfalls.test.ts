@@ -267,7 +267,11 @@ describe('pitfalls of other Kafka-compatible brokers', () => {
 
   it('CreateTopics handles defaults, assignments, validateOnly, and invalid topics among valid ones', async () => {
     const topic = (name: string, more: object = {}) => ({
-      ...{ name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] },
+      name,
+      numPartitions: -1,
+      replicationFactor: -1,
+      assignments: [],
+      configs: [],
       ...more,
     })
     const asked = [

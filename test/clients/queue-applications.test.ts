@@ -68,7 +68,9 @@ for (const way of ['in the program', 'over HTTP']) {
       await using queue = await server.queue<string>('tasks', settings)
       const priorities = { background: -2, low: -1, normal: 0, high: 1 }
       await queue.add(Object.entries(priorities).map(([id, priority]) => ({ id, value: id, priority })))
-      const [completed, cleaned, dead]: [unknown[], unknown[], unknown[]] = [[], [], []]
+      const completed: unknown[] = []
+      const cleaned: unknown[] = []
+      const dead: unknown[] = []
       let isBroken = true
       await using worker = (await workers.queue<string>('tasks')).work(
         ({ id, value, attempt, isLastAttempt }) => {

@@ -43,7 +43,8 @@ for (const way of ['in the program', 'over HTTP']) {
     /** Resolves when a job for each name is running. */
     async function running(names: readonly string[], settings = {}, options = {}) {
       const queue = await open<string>('jobs', { attempts: 1, partitions: 1, onError, ...history, ...settings })
-      const [started, dead] = [[] as Job<string>[], [] as string[]]
+      const started = [] as Job<string>[]
+      const dead = [] as string[]
       const worker = queue.work(job => started.push(job) && handlers[job.value]?.(job), {
         concurrency: names.length,
         onDead: job => dead.push(job.value),
@@ -118,7 +119,8 @@ for (const way of ['in the program', 'over HTTP']) {
         const reason = /lock ran out.*no route/
         await assert.rejects(queue.result('a'), { code: 'JOB_FAILED', message: reason })
         await eventually(waitMs, 'the count', async () => (await queue.info()).dead === 1)
-        const [ended, listed] = [await queue.get('a'), letters.deadLetters && (await queue.jobs({ state: 'dead' }))]
+        const ended = await queue.get('a')
+        const listed = letters.deadLetters && (await queue.jobs({ state: 'dead' }))
         assert.partialDeepStrictEqual(ended, { state: 'dead', attempt: 2, value: 7 })
         assert.deepEqual((await queue.history()).jobs, [ended])
         assert.match(`${ended?.lastError}`, reason)
@@ -129,7 +131,8 @@ for (const way of ['in the program', 'over HTTP']) {
 
     it('`discardDead` keeps the dead jobs of other queues that share the group and the dead-letter topic', async () => {
       const settings = { group: 'shop', deadLetters: 'dlq.shop', partitions: 2 }
-      const [mail, payments] = [await open('mail', settings), await open('payments', settings)]
+      const mail = await open('mail', settings)
+      const payments = await open('payments', settings)
       const workers = [mail, payments].map(queue => queue.work(job => job.reject()))
       for (const hours of [3, 0]) {
         for (const queue of [payments, mail]) await queue.add(['a', 'b', 'c', 'd'].map(key => ({ key, value: 0 })))

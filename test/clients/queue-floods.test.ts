@@ -50,7 +50,9 @@ async function counts(node: TestNode) {
 async function besideProducer(t: TestContext, node: TestNode, work: () => Promise<void>): Promise<void> {
   const cpuMs = () => Object.values(process.threadCpuUsage()).reduce((sum, part) => sum + part) / 1000
   const beganMs = cpuMs()
-  let [isOver, longestMs, bytes] = [false, 0, 0]
+  let isOver = false
+  let longestMs = 0
+  let bytes = 0
   const produce = async () => {
     for (let lastMs = beganMs; !isOver; lastMs = cpuMs()) {
       await new Promise(resolve => setTimeout(resolve, 2))

@@ -127,10 +127,8 @@ for (const way of ['in the program', 'over HTTP']) {
     })
 
     it("`discardDead` discards one group's dead jobs by age or id, and leaves the dead-letter topic intact", async () => {
-      const [queue, other] = [
-        await open('dead', { deadLetters: 'dlq.dead' }),
-        await open('dead', { group: 'other', deadLetters: 'dlq.dead' }),
-      ]
+      const queue = await open('dead', { deadLetters: 'dlq.dead' })
+      const other = await open('dead', { group: 'other', deadLetters: 'dlq.dead' })
       const workers = [queue, other].map(one => one.work(job => job.reject()))
       await queue.add([0, 0, 3, 3, 3].map((hours, value) => ({ id: `${value}`, value, delayMs: hours * hourMs })))
       await Promise.all([queue, other].map(idle))

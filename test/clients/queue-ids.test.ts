@@ -124,11 +124,9 @@ for (const way of ['in the program', 'over HTTP']) {
       const worker = queue.work(job => job.reject(), { concurrency: 100 })
       await queue.idle({ timeoutMs: waitMs })
       await worker.stop()
-      const [reads, records, sockets] = [
-        t.mock.method(Gateway.prototype, 'read'),
-        t.mock.method(IndexedRecordBatch.prototype, 'record'),
-        t.mock.fn(),
-      ]
+      const reads = t.mock.method(Gateway.prototype, 'read')
+      const records = t.mock.method(IndexedRecordBatch.prototype, 'record')
+      const sockets = t.mock.fn()
       subscribe('net.client.socket', sockets)
       t.after(() => unsubscribe('net.client.socket', sockets))
       const results = await Promise.all(added.map((place, at) => queue.retryDead(at % 2 === 0 ? `${at}` : place)))

@@ -117,7 +117,8 @@ class Model {
 
 /** Starts a call, applies it to the model at once, and compares the two when the call has ended. */
 async function call(queue: Queue<number>, model: Model, prng: Prng, value: number): Promise<void> {
-  const [id, all] = [prng.pick(ids), prng.chance(0.5)]
+  const id = prng.pick(ids)
+  const all = prng.chance(0.5)
   if (prng.chance(0.5)) {
     const rule = prng.pick([null, 'skip', 'replace', 'replace', 'supersede'] as const)
     const options = { ...(rule && { ifUnfinished: rule }), delayMs: prng.pick([0, 0, hourMs]) }
@@ -143,7 +144,8 @@ const valuesOf = (jobs: readonly { value: number | undefined }[]) => jobs.map(jo
 
 async function compare(queue: Queue<number>, model: Model): Promise<void> {
   const finding = ids.map(async id => {
-    const [found, job] = [await queue.get(id), model.named(id)]
+    const found = await queue.get(id)
+    const job = model.named(id)
     const state = job && model.stateOf(job)
     const shown = [
       id,
@@ -188,7 +190,8 @@ async function work(queue: Queue<number>, model: Model, prng: Prng, running: Map
 }
 
 for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
-  const [order, isRemote] = [seed % 2 === 0 ? 'key' : 'none', seed % 4 < 2] as const
+  const order = seed % 2 === 0 ? 'key' : 'none'
+  const isRemote = seed % 4 < 2
   it(`a queue agrees with its model: seed ${seed}, order ${order}${isRemote ? ', over HTTP' : ''}`, async () => {
     await using broker = await startBroker({ http: true })
     await using connection = connect(broker.http)
@@ -201,7 +204,9 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
       lockMs: 600_000,
       ...kept,
     })
-    const [prng, model, running] = [new Prng(seed), new Model(order === 'key'), new Map<Entry, Job<number>>()]
+    const prng = new Prng(seed)
+    const model = new Model(order === 'key')
+    const running = new Map<Entry, Job<number>>()
     for (let calls = 0; calls < 500; ) {
       const burst = Array.from({ length: prng.between(1, 8) }, () => call(queue, model, prng, calls++))
       await Promise.all([...burst, compare(queue, model)])

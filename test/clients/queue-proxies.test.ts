@@ -98,7 +98,8 @@ for (const [name, proxy] of Object.entries(proxies)) {
       await using dir = await tempDir()
       const port = await steadyPort()
       await using connection = connect(`http://127.0.0.1:${port}`)
-      const [errors, seen]: [string[], unknown[]] = [[], []]
+      const errors: string[] = []
+      const seen: unknown[] = []
       const onError = (error: unknown) => void errors.push(String(error))
       const restart = (node = address) => proxy.start(dir.path, port, node)
       let queue: Queue<string>
@@ -136,7 +137,8 @@ for (const [name, proxy] of Object.entries(proxies)) {
         if (name === 'nginx' && bytesMax === undefined) {
           assert.doesNotMatch(readFileSync(join(dir.path, 'access.log'), 'utf8'), /" 413 /)
         }
-        const [large, small] = [queue.add({ value: '"'.repeat(600_000) }), queue.add({ value: 'small' })]
+        const large = queue.add({ value: '"'.repeat(600_000) })
+        const small = queue.add({ value: 'small' })
         await assert.rejects(large, { code: 'TOO_LARGE', message: /proxy/ })
         assert.equal((await small).offset, bulk.length)
       })
@@ -241,7 +243,8 @@ describe('a queue client behind an API gateway', () => {
   it('stops waiting for its `token` callback when the call times out or is aborted', async () => {
     let token: Promise<string> = Promise.resolve('unused')
     await using connection = connect(`http://${address}`, { token: () => token })
-    const [brief, patient] = [await connection.queue('token', { timeoutMs: 1_000 }), await connection.queue('token')]
+    const brief = await connection.queue('token', { timeoutMs: 1_000 })
+    const patient = await connection.queue('token')
     token = new Promise(() => {})
     const worker = patient.work(() => {})
     assert.deepEqual(await patient.take({ waitMs: 600_000, signal: AbortSignal.timeout(20) }), [])

@@ -93,7 +93,8 @@ for (const way of ['in the program', 'over HTTP']) {
     })
 
     it('a result that cannot be stored is an error for the worker and the caller, and the job is not rerun', async () => {
-      const [errors, ran]: [unknown[], string[]] = [[], []]
+      const errors: unknown[] = []
+      const ran: string[] = []
       await using queue = await open<string>('bad', {
         keepResultsMs,
         onError: error => void errors.push(codeOf(error)),

@@ -44,7 +44,8 @@ for (const [name, wrong] of Object.entries(wrongUrls)) {
   it(`a worker with several broker URLs skips one with a wrong ${name}, and reports it only once`, async t => {
     await using link = await Link.to(ports.broker)
     await using connection = connectToFirst(t, [wrong(), urlOf(link.port)])
-    const [errors, ran]: [string[], unknown[]] = [[], []]
+    const errors: string[] = []
+    const ran: unknown[] = []
     const queue = await connection.queue(name, { onError: error => void errors.push(String(error)) })
     const worker = queue.work(job => job.accept().then(() => ran.push(job.value)))
     for (const value of [1, 2, 3]) {

@@ -330,7 +330,8 @@ describe('the tidelog/queue client', () => {
   async function loseNothing(queue: Queue<number>, disturb: (progress: () => Promise<void>) => Promise<void>) {
     const handled = new Set<number>()
     const worker = queue.work(job => void handled.add(job.value), { concurrency: 10, onError: () => {} })
-    let [added, isOver] = [0, false]
+    let added = 0
+    let isOver = false
     const adding = (async () => {
       for (; !isOver; await sleep(20)) {
         await queue.add([0, 1, 2].map(index => ({ key: `k${added + index}`, value: added + index })))

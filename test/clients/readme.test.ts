@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { connect } from '../../src/queue.ts'
-import { optionTable } from '../../src/server/settings/settings.ts'
+import { optionList } from '../../src/server/settings/settings.ts'
 import { commandsOf, type Typed } from '../operations/page.ts'
 import { root } from '../support/source.ts'
 import { tempDir } from '../support/temp-dir.ts'
@@ -100,7 +100,7 @@ describe('docs/running.md', () => {
   })
 
   it('names every option with its default, and none that does not exist', () => {
-    const flags = optionTable.filter(option => !('isSecret' in option))
+    const flags = optionList.filter(option => !('isSecret' in option))
     const known = new Map(flags.map(option => [option.name as string, option.default]))
     const named = new Set([...running.matchAll(/`--([a-z-]+)/g)].map(match => match[1] as string))
     assert.deepEqual(

@@ -23,7 +23,8 @@ it("cluster recover continues with the surviving node's data after two of three 
     await writeFile(path, `${trust}\nsasl.username=${user}\nsasl.password=${password}\n`)
     return ['--client-config', path]
   }
-  const [admin, alice] = [await loginOf('admin', 'open sesame'), await loginOf('alice', 'hightide')]
+  const admin = await loginOf('admin', 'open sesame')
+  const alice = await loginOf('alice', 'hightide')
   const cli = new Cli(`localhost:${survivor.port}`)
   const records = Array.from({ length: 25 }, (_, i) => `record ${i}\n`).join('')
   await cli.text(['user', 'add', 'alice', ...admin], 'hightide\n')

@@ -93,7 +93,8 @@ describe('a node whose disk is rolled back to a snapshot', () => {
   it('refuses to start, even while all other nodes are down, until the operator runs `tidelog rejoin`', async () => {
     await using at = await site()
     const { cluster, first, third } = at
-    const [{ dataDir }, snapshot] = [third.options, join(at.path, 'snapshot')]
+    const { dataDir } = third.options
+    const snapshot = join(at.path, 'snapshot')
     await createSole(third, 'sole')
     third.process.signal('SIGSTOP')
     await cp(dataDir, snapshot, { recursive: true, filter: path => !path.endsWith('.lock') })

@@ -99,7 +99,8 @@ describe('restoring a lost disk from the object store', () => {
       await writeFile(path, `security.protocol=SASL_PLAINTEXT\nsasl.username=${user}\nsasl.password=${password}\n`)
       return ['--client-config', path]
     }
-    const [admin, alice] = [await as('admin', 'open sesame'), await as('alice', 'hightide')]
+    const admin = await as('admin', 'open sesame')
+    const alice = await as('alice', 'hightide')
     {
       await using tidelog = await Tidelog.start({ ...options, env: { TIDELOG_FIRST_USER: 'admin:open sesame' } })
       const cli = new Cli(tidelog.address)

@@ -147,7 +147,8 @@ it('each new `--rolled-back` value makes a standalone broker reset committed off
 
 it('an Iceberg table gets rows for new records whose offsets are reused after a rollback', async () => {
   await using dir = await tempDir()
-  const [dataDir, store] = [join(dir.path, 'data'), join(dir.path, 'store')]
+  const dataDir = join(dir.path, 'data')
+  const store = join(dir.path, 'store')
   const hasRows = (rows: number) =>
     eventually(waitMs, `${rows} rows`, async () => rowCountIn(tableFolder(store, 'safe')) === rows)
   const start = (...flags: string[]) => Tidelog.start({ dataDir, flags: ['--store', store, ...flags] })

@@ -65,7 +65,8 @@ async function serveLater(dataDir: string, more = {}): Promise<void> {
 
 async function contentsOf(dataDir: string) {
   await using log = await openLog(dataDir, { name: 'events' })
-  const [events, other] = [log.stats(), (await log.beside('other')).stats()]
+  const events = log.stats()
+  const other = (await log.beside('other')).stats()
   return {
     events: [events.start, events.end],
     other: [other.start, other.end],

@@ -103,7 +103,8 @@ it('successful and failed single sign-on logins are recorded in the audit trail'
 
 it('an authorization code works once, and only with the secret of the browser that requested it', async () => {
   await using w = await world()
-  const [own, other] = [await w.visit('ada'), await w.visit('bo')]
+  const own = await w.visit('ada')
+  const other = await w.visit('bo')
   assert.match((await w.finish({ ...own, query: other.query })).message, /"state"/)
   const swapped = new URLSearchParams(own.query)
   swapped.set('code', new URLSearchParams(other.query).get('code')!)

@@ -22,10 +22,8 @@ describe('an object store that a stateless cluster uses', () => {
 
   it('can be taken over by another node with `--take-over`, which fences the previous owner', async () => {
     await using at = await site()
-    const [east, west] = [
-      await at.founders('east', 1, ...at.stateless()),
-      await at.founders('west', 1, ...at.stateless()),
-    ]
+    const east = await at.founders('east', 1, ...at.stateless())
+    const west = await at.founders('west', 1, ...at.stateless())
     const [first] = await ready(east(1))
     await withOrders(first, ['one'])
     const stray = west(1)

@@ -78,7 +78,8 @@ it('a backup of the object store is consistent even if taken during writes, comp
   assert.match(restored.stderr, /start the nodes with --stateless --store/)
   const again = await ready(founder(1), founder(2), founder(3))
   assert.match(again.map(node => node.stderr).join(), /back from the store: 2 topics, nothing missing/)
-  const [table, events] = [await whenHealthy(again[0], 'table'), await whenHealthy(again[0], 'events')]
+  const table = await whenHealthy(again[0], 'table')
+  const events = await whenHealthy(again[0], 'events')
   const last = Number(table.at(-1))
   assert.ok(last >= before - 1 && last < round - 1, `round ${last} is between ${before} and ${round}`)
   assert.ok(table.length < keys * last, 'it was compacted')

@@ -111,7 +111,8 @@ describe('on a volume without hard links', { skip: withoutStrace }, () => {
 /** The new files that were not synced, and the folders that were not synced after they got a name that is still there. */
 function unsynced(calls: readonly string[]): string[] {
   assert.ok(calls.length > 0)
-  const [files, names] = [new Set<string>(), new Set<string>()]
+  const files = new Set<string>()
+  const names = new Set<string>()
   for (const line of calls.filter(one => !/\/\.?lock\b/.test(one))) {
     const [path = '', to = ''] = Array.from(line.matchAll(/"([^"]+)"/g), match => match[1])
     const synced = /sync\(\d+<([^>]+)>/.exec(line)?.[1]

@@ -102,7 +102,9 @@ test("an Iceberg table is protected by its topic's ACLs, and counts against its 
     writeFileSync(file, login)
     return new Cli(broker.bootstrap, { TIDELOG_CLIENT_CONFIG: file })
   }
-  const [admin, eve, alice] = [as('admin'), as('eve'), as('acme/alice')]
+  const admin = as('admin')
+  const eve = as('eve')
+  const alice = as('acme/alice')
   await admin.text(['tenant', 'add', 'acme', '--partitions', '1', '--bytes', '1M'])
   await broker.addUser('acme/alice', 'secret')
   await broker.createTopic('acme.orders', { configs })
@@ -277,7 +279,8 @@ test('every node of a cluster serves, describes and removes an Iceberg table tha
   await cluster.createTopic('orders', { configs })
   const { id, partitions } = cluster.broker(1).engine.topicByName('orders') ?? assert.fail()
   const leader = partitions[0]?.leader ?? assert.fail()
-  const [writer, other] = [cluster.broker(leader), cluster.broker((leader % 3) + 1)]
+  const writer = cluster.broker(leader)
+  const other = cluster.broker((leader % 3) + 1)
   await writer.produce('orders', { value: 'a' })
   const { metadataFile } = await writer.waitForTable('orders')
   assert.equal((await ask(other, `${tables}/orders`)).body['metadata-location'], `file://${metadataFile}`)

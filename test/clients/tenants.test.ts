@@ -29,7 +29,8 @@ describe('tenants', () => {
   const as = (user: string) =>
     new Cli(`localhost:${tidelog.port}`, { TIDELOG_CLIENT_CONFIG: file(`${user}.properties`) })
   const start = async (dataDir: string) => {
-    const [env, flags] = [{ TIDELOG_FIRST_USER: 'admin:secret' }, ['--metrics-port', '0']]
+    const env = { TIDELOG_FIRST_USER: 'admin:secret' }
+    const flags = ['--metrics-port', '0']
     const set = { 'offsets.topic.num.partitions': 1 }
     tidelog = await Tidelog.start({ dataDir: file(dataDir), env, flags, set, httpPort: 0, textPort: 0 })
   }
@@ -107,7 +108,8 @@ describe('tenants', () => {
     assert.equal(await line.say('AUTH acme/alice secret'), 'OK')
     using socket = await webSocket('acme/alice')
     for (const [i, client] of [line, socket].entries()) {
-      const [own, other] = [`acme.t${i}`, 'globex.orders']
+      const own = `acme.t${i}`
+      const other = 'globex.orders'
       for (const command of [`REGISTER ${own}`, `PUT ${own} x`]) assert.equal(await client.say(command), 'OK')
       assert.equal(await client.say(`GET ${own} acme.readers`), 'OK x')
       const foreign = [

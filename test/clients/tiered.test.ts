@@ -162,11 +162,9 @@ for (const kind of ['a folder', 'an S3 server'] as const) {
     })
 
     it('reports its earliest local, latest tiered and earliest pending offsets in ListOffsets', async () => {
-      const [local, stored, waiting] = [
-        await border('earliestLocal'),
-        await border('latestTiered'),
-        await border('earliestPendingUpload'),
-      ]
+      const local = await border('earliestLocal')
+      const stored = await border('latestTiered')
+      const waiting = await border('earliestPendingUpload')
       assert.ok(local >= 200 && local <= stored, `${local}, ${stored}`)
       assert.equal(waiting, stored + 1)
       assert.equal(await border(startMs + 7000), 7)

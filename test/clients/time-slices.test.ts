@@ -7,7 +7,8 @@ import { tempDir } from '../support/temp-dir.ts'
 import { Tidelog } from '../support/tidelog.ts'
 import { skipWithout } from '../support/tools.ts'
 
-const [ordinary, batch] = [0, 3]
+const ordinary = 0
+const batch = 3
 const skip = process.platform === 'linux' ? skipWithout('cc', 'nice', 'chrt') : 'needs Linux'
 
 describe('Linux scheduler tuning', { skip, concurrency: true }, () => {

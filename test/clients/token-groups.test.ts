@@ -35,7 +35,8 @@ const configs = {
 const cluster = cleanups.use(
   await startCluster({ brokers: 2, oneAddress: true, http: true, text: true, users: { admin: 'secret' }, configs }),
 )
-const [first, second] = [cluster.broker(1), cluster.broker(2)]
+const first = cluster.broker(1)
+const second = cluster.broker(2)
 for (const topic of ['orders', 'acme.orders']) await first.createTopic(topic)
 await first.produce('orders', { value: 'one' })
 await first.engine.security.change({ do: 'changeTenant', name: 'acme', action: 'add', limits: [], adopts: true })
@@ -177,9 +178,11 @@ it("super users list and end login sessions on all nodes, but a tenant's super u
     const token = issuer.token({ sub, name: `Name of ${sub}`, exp: Date.now() / 1000 + 600, realm_access: { roles } })
     return `Session ${(await as(first, `Bearer ${token}`)('POST', '/api/v1/session', {})).body['session']}`
   }
-  const [dismissed, ofTenant] = [await begin('x-1', ['root']), await begin('acme/x-2', staff)]
+  const dismissed = await begin('x-1', ['root'])
+  const ofTenant = await begin('acme/x-2', staff)
   await begin('x-1', ['root'])
-  const [root, tenantRoot] = [as(second, bearer(['root'])), as(second, bearer(['root'], 'acme/boss'))]
+  const root = as(second, bearer(['root']))
+  const tenantRoot = as(second, bearer(['root'], 'acme/boss'))
   const listed = async (api: typeof root) => (await api('GET', '/api/v1/sessions?q=name+of')).body
   assert.partialDeepStrictEqual(await listed(root), {
     users: [

@@ -61,7 +61,8 @@ describe('a console session', () => {
     for (const wrong of [{}, basic('ada', 'wrong'), basic('nobody', 'wrong'), { authorization: 'Session made-up' }])
       assert.equal(await outcome(apiAt(port, wrong)('POST', '/api/v1/session', {})), 'LOGIN_REQUIRED')
 
-    const [ada, other] = [await logIn(port, asAda), await logIn(port, asAda)]
+    const ada = await logIn(port, asAda)
+    const other = await logIn(port, asAda)
     const { user, authentication, expiresAtMs } = await infoOf(ada)
     assert.deepEqual([user, authentication, typeof expiresAtMs], ['ada', 'session', 'number'])
     assert.equal(await outcome(ada('GET', '/api/v1/users')), 'NOT_ALLOWED')
@@ -89,10 +90,8 @@ describe('a console session', () => {
     await using cluster = await startCluster({ http: true, users })
     const at = (id: number, headers: Record<string, string>) => apiAt(portOf(cluster.broker(id)), headers)
     const everywhere = (session: Record<string, string>) => Promise.all([1, 2, 3].map(id => listing(at(id, session))))
-    const [ada, other] = [
-      await sessionAt(portOf(cluster.broker(1)), asAda),
-      await sessionAt(portOf(cluster.broker(2)), asAda),
-    ]
+    const ada = await sessionAt(portOf(cluster.broker(1)), asAda)
+    const other = await sessionAt(portOf(cluster.broker(2)), asAda)
     assert.deepEqual(await everywhere(ada), ['OK', 'OK', 'OK'])
     for (const id of [1, 2, 3]) {
       await cluster.kill(id)
@@ -119,8 +118,10 @@ describe('a console session', () => {
 
   it('can begin and end on either side of a network partition, and both sides agree when it heals', async () => {
     await using cluster = await startCluster({ http: true, users })
-    const [one, three] = [portOf(cluster.broker(1)), portOf(cluster.broker(3))]
-    const [first, second] = [await sessionAt(three, asAda), await sessionAt(one, asAda)]
+    const one = portOf(cluster.broker(1))
+    const three = portOf(cluster.broker(3))
+    const first = await sessionAt(three, asAda)
+    const second = await sessionAt(one, asAda)
     cluster.partition([1, 2], [3])
     assert.equal(await outcome(apiAt(one, first)('DELETE', '/api/v1/session')), 'OK')
     const unconfirmed = await apiAt(three, second)('DELETE', '/api/v1/session')
@@ -142,7 +143,8 @@ describe('a console session', () => {
 
   it('ends when its user is deleted or given a new password at another node', async () => {
     await using cluster = await startCluster({ brokers: 2, http: true, users })
-    const [one, two] = [portOf(cluster.broker(1)), portOf(cluster.broker(2))]
+    const one = portOf(cluster.broker(1))
+    const two = portOf(cluster.broker(2))
     const admin = await logIn(one, asAdmin)
     const session = await sessionAt(two, asAda)
     const ada = apiAt(two, session)
@@ -390,7 +392,8 @@ describe('ACLs', () => {
 
   it('can be previewed before a change, which lists the permissions that the caller would lose', async () => {
     await using broker = await startBroker({ http: true, users })
-    const [admin, ada] = [apiAt(portOf(broker), asAdmin), apiAt(portOf(broker), asAda)]
+    const admin = apiAt(portOf(broker), asAdmin)
+    const ada = apiAt(portOf(broker), asAda)
     const alter = { ...onCluster, operation: 'alter' }
     const denyAll = { ...onCluster, principal: '*', operation: 'all', permission: 'deny' }
     await admin('POST', '/api/v1/acls', { acls: [alter] })

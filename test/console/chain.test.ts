@@ -68,7 +68,8 @@ test('the segment chain screen draws segments to scale, works by keyboard, and p
     .getByRole('rowgroup')
     .last()
     .getByRole('gridcell', { name: /^Written by/ })
-  const [small, large] = [await ofSizes.nth(0).boundingBox(), await ofSizes.nth(1).boundingBox()]
+  const small = await ofSizes.nth(0).boundingBox()
+  const large = await ofSizes.nth(1).boundingBox()
   assert.equal(Math.round(large!.width / small!.width), 3)
   await tab.check('chain-standalone')
 

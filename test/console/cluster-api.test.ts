@@ -21,7 +21,8 @@ test('the cluster API shows no other topic to a user who may describe only one',
   await commit(broker, 'ours', 'mine', [4])
   await commit(broker, 'ours', 'hidden', [0])
   await commit(broker, 'theirs', 'mine', [0])
-  const [root, ada] = [apiOf(broker, 'root'), apiOf(broker, 'ada')]
+  const root = apiOf(broker, 'root')
+  const ada = apiOf(broker, 'ada')
   await eventually(
     waitMs,
     'a sample',

@@ -39,7 +39,8 @@ test('the console shows a queue as working, not empty, although its workers are 
 test("a queue's progress bar shows jobs as finished even if an earlier job is still unfinished", async () => {
   await using broker = await busyQueue()
   await using tab = await openConsole(broker, '/queues/senders')
-  const [bar, finished] = [tab.page.locator('.log-bar'), tab.page.locator('.log-before')]
+  const bar = tab.page.locator('.log-bar')
+  const finished = tab.page.locator('.log-before')
   const share = (await finished.boundingBox())!.width / (await bar.boundingBox())!.width
   assert.ok(share > 0.9 && share < 1, `${share} of the bar is painted as finished`)
   assert.equal(await bar.getAttribute('aria-label'), 'The log runs from offset 0 to 100; 1 job is unfinished.')

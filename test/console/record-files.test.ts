@@ -14,7 +14,8 @@ test('an uploaded file gives the same records with any line endings, byte order 
     exported({ valueBase64: '/w==', headers: [{ key: 'h', value: '1' }] }),
   ]
   for (const all of [lines, records]) {
-    const [text, clean] = [all.join('\n'), read(all.join('\n'))]
+    const text = all.join('\n')
+    const clean = read(all.join('\n'))
     const windows = `\ufeff${all.join('\r\n')}\r\n`
     const saved = [
       ...[

@@ -240,7 +240,9 @@ test('a diskless topic is read from the object store after its disk is lost', as
 test('the records API pages and seeks by time across local segments and tiered storage', async () => {
   await using dir = await tempDir()
   await using broker = await Tidelog.start({
-    ...{ dataDir: join(dir.path, 'data'), httpPort: 0, flags: ['--store', join(dir.path, 'store')] },
+    dataDir: join(dir.path, 'data'),
+    httpPort: 0,
+    flags: ['--store', join(dir.path, 'store')],
     set: { ...quick, 'log.segment.delete.delay.ms': 0 },
   })
   await using client = await KafkaClient.connect(broker.port)

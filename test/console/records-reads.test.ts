@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { ropeOf } from '../../src/base/rope.ts'
 import { machineClock, startNode } from '../../src/broker/testing/engine-broker.ts'
 import { inlineCompute } from '../../src/broker/testing/inline-compute.ts'
-import type { PartitionStore } from '../../src/engine/api/storage.ts'
+import type { PartitionApi } from '../../src/engine/api/storage.ts'
 import type { Compute } from '../../src/io/compute.ts'
 import { MemoryDisk } from '../../src/io/testing/disk.ts'
 import { scanRecords } from '../../src/platform/compute/record-scan.ts'
@@ -28,13 +28,13 @@ async function bytesRead(batches: number, segmentBytes: number): Promise<{ first
       .gateway('User:a')
       .createTopic('t', { partitions, configs: { 'segment.bytes': `${segmentBytes}` } })
     assert.ok(made.error === 'NONE')
-    const stores: readonly PartitionStore[] = made.topic.partitions
+    const logs: readonly PartitionApi[] = made.topic.partitions
     const model = buildBatch(Array.from({ length: batchRecords }, () => ({ value: 'x'.repeat(100) })))
     for (let i = 0; i < batches; i++) {
       const bytes = Buffer.from(model)
       for (const at of [27, 35]) writeInt64(bytes, beganMs + i, at)
       updateBatchCrc(bytes)
-      const done = await stores[i % partitions]!.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)
+      const done = await logs[i % partitions]!.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)
       assert.equal(done.error, 'NONE')
     }
     // A start would replay the journal's newest records into the cache; these take their place.
@@ -74,7 +74,8 @@ async function bytesRead(batches: number, segmentBytes: number): Promise<{ first
 }
 
 test('the first page of records and a seek by time each read under 1 MB from disk, even in a large topic', async t => {
-  const [small, large] = [await bytesRead(400, 8 << 20), await bytesRead(4_000, 8 << 20)]
+  const small = await bytesRead(400, 8 << 20)
+  const large = await bytesRead(4_000, 8 << 20)
   t.diagnostic(JSON.stringify({ small, large }))
   for (const what of ['firstPage', 'seek'] as const) {
     assert.ok(large[what] < 1e6, `${what} read ${large[what]} bytes`)

@@ -217,14 +217,16 @@ test('the inbound and outbound rates of a topic are both shown in bytes per seco
 test('the console shows each time with its UTC offset, also across a change to daylight saving time', async () => {
   await using broker = await startBroker({ http: true })
   await broker.createTopic('orders', { partitions: 1, configs: { 'retention.ms': -1 } })
-  const [winter, summer] = [Date.UTC(2020, 0, 15, 12), Date.UTC(2020, 6, 15, 12)]
+  const winter = Date.UTC(2020, 0, 15, 12)
+  const summer = Date.UTC(2020, 6, 15, 12)
   await broker.produce(
     'orders',
     [winter, summer].map(timestampMs => ({ value: 'v', timestampMs })),
   )
   await using tab = await openConsole(broker, '/topics/orders/records?record=0:0', { timezoneId: 'America/St_Johns' })
   const { page } = tab
-  const [zone, other] = [/UTC-[23]:30/, { 'UTC-3:30': '09:30:00.000 UTC-2:30', 'UTC-2:30': '08:30:00.000 UTC-3:30' }]
+  const zone = /UTC-[23]:30/
+  const other = { 'UTC-3:30': '09:30:00.000 UTC-2:30', 'UTC-2:30': '08:30:00.000 UTC-3:30' }
   assert.match(String(await page.getByRole('columnheader', { name: 'Time' }).textContent()), zone)
   const current = zone.exec(String(await page.getByRole('columnheader', { name: 'Time' }).textContent()))?.[0]
   await page.locator('.record-opener', { hasText: other[current as keyof typeof other] }).waitFor()

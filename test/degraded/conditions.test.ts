@@ -90,7 +90,8 @@ async function check(test: TestContext, cluster: NetworkedCluster, condition: Co
   // Starved nodes are polled less often, because a report takes much of their CPU time.
   const watching = watchHealth(cluster, observer, expected, condition.sick ? 500 : 5000)
   const [missing] = await Promise.all([watching, sleep(faultMs.min)])
-  const [endedMs, elections] = [performance.now(), cluster.elections - before.elections]
+  const endedMs = performance.now()
+  const elections = cluster.elections - before.elections
   const effects = await endFault()
   const changes = (await cluster.leaderEpochs(observer)) - before.epochs
   test.diagnostic(

@@ -95,7 +95,8 @@ export class Clients {
     const read = await new LedgerReader(this.#fleet.runningAddress).finish(this.writers)
     const anomalies = [...this.table.judge(batches), ...this.writers.flatMap(writer => judgeLedger(writer, read))]
     for (const writer of this.writers) {
-      const [position, last] = [await writer.position(), writer.outcomes.length - 1]
+      const position = await writer.position()
+      const last = writer.outcomes.length - 1
       if (position !== last) anomalies.push(`group ${writer.name} is at ${position}, and committed ${last}`)
     }
     return anomalies

@@ -48,7 +48,8 @@ export class ElasticCluster implements AsyncDisposable {
   static async start(options: ElasticClusterOptions): Promise<ElasticCluster> {
     const ports: Ports[] = []
     while (ports.length < options.machines) {
-      const [port, textPort] = [await steadyPort(), await steadyPort()]
+      const port = await steadyPort()
+      const textPort = await steadyPort()
       ports.push({ port, textPort, httpPort: await steadyPort(), peerPort: await steadyPort() })
     }
     await writeFile(join(options.dir, 'secret'), 'a secret of more than sixteen bytes\n')

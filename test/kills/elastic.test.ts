@@ -23,7 +23,9 @@ import { ElasticCluster } from './elastic-cluster.ts'
 import { Operator } from './operator.ts'
 
 const { KILLS_ROUNDS = 5, KILLS_CHANCE = 1, KILLS_SEED = Date.now() % 1_000_000_000, KILLS_SET = '' } = process.env
-const [rounds, killChance, seed] = [Number(KILLS_ROUNDS), Number(KILLS_CHANCE), Number(KILLS_SEED)]
+const rounds = Number(KILLS_ROUNDS)
+const killChance = Number(KILLS_CHANCE)
+const seed = Number(KILLS_SEED)
 
 const endMsMax = 60_000
 

@@ -89,8 +89,11 @@ export class Operator {
   async #strike(): Promise<void> {
     const { prng, killChance, note } = this.#options
     const ids = [...this.#fleet.members.keys()].sort((a, b) => a - b)
-    const [isKill, isController, any] = [prng.chance(killChance), prng.chance(0.4), prng.pick(ids)]
-    const [afterMs, awayMs] = [prng.between(0, strikeMsMax), prng.between(0, awayMsMax)]
+    const isKill = prng.chance(killChance)
+    const isController = prng.chance(0.4)
+    const any = prng.pick(ids)
+    const afterMs = prng.between(0, strikeMsMax)
+    const awayMs = prng.between(0, awayMsMax)
     if (!isKill) return
     const nodeId = isController && ids.includes(this.#controller) ? this.#controller : any
     const machine = this.#fleet.member(nodeId)

@@ -13,8 +13,12 @@ import { eventually } from '../support/waiting.ts'
 
 const waitMs = 60_000
 const topic = 'tides'
-const [scramSha256, iterations] = [1, 4096]
-const [topicResource, describeOperation, allow, any] = [2, 8, 3, 1]
+const scramSha256 = 1
+const iterations = 4096
+const topicResource = 2
+const describeOperation = 8
+const allow = 3
+const any = 1
 
 const passwordOf = (name: string) => `password of ${name}`
 

@@ -28,7 +28,9 @@ import { eventually } from '../support/waiting.ts'
 async function threeNodes() {
   const at = await site(small)
   const spawn = await at.founders('node', 3)
-  const [first, second] = [spawn(1), spawn(2), spawn(3)]
+  const first = spawn(1)
+  const second = spawn(2)
+  spawn(3)
   const values: string[] = []
   const cluster = {
     ...at,
@@ -175,7 +177,8 @@ it('a stateless node refuses an outdated data directory, and starts with an empt
 it('deleting the data directory of a drained and removed node, as advised, loses no record', async () => {
   await using at = await site(small)
   await writeFile(at.pathOf('secret'), 'a secret of sixteen bytes and more\n')
-  const [firstPort, secondPort] = [await steadyPort(), await steadyPort()]
+  const firstPort = await steadyPort()
+  const secondPort = await steadyPort()
   const spawn = (name: string, port: number, ...flags: string[]) =>
     at.spawn(name, '--peer-port', `${port}`, '--cluster-secret-file', at.pathOf('secret'), ...flags)
   const [first] = await ready(spawn('first', firstPort))

@@ -31,7 +31,8 @@ export function releasedLauncher(): string {
 export async function compare(script: readonly string[], start: StartBroker, isSecure = false): Promise<void> {
   const released = releasedLauncher()
   const plan = { script, start, isSecure, released }
-  const [then, today] = [await runScript(released, plan), await runScript(program, plan)]
+  const then = await runScript(released, plan)
+  const today = await runScript(program, plan)
   const found = script.flatMap((line, at) => differences(line, then[at]!, today[at]!))
   assert.ok(found.length === 0, found.join('\n'))
 }

@@ -116,10 +116,8 @@ describe('the Helm chart', { skip: skipWithout('helm') }, () => {
   })
 
   it('generates no Secret under `helm template`, so its output is the same each time', async () => {
-    const [first, second] = [
-      await render(...set('replicas=3'), '--no-hooks=false'),
-      await render(...set('replicas=3'), '--no-hooks=false'),
-    ]
+    const first = await render(...set('replicas=3'), '--no-hooks=false')
+    const second = await render(...set('replicas=3'), '--no-hooks=false')
     assert.equal(first.objectOf('Secret'), undefined)
     assert.equal(first.text, second.text)
   })
@@ -151,7 +149,8 @@ describe('the Helm chart', { skip: skipWithout('helm') }, () => {
   })
 
   it('changes only the replica count when it is scaled up, so no pod restarts', async () => {
-    const [three, five] = [await render(...set(everything)), await render(...set(`${everything},replicas=5`))]
+    const three = await render(...set(everything))
+    const five = await render(...set(`${everything},replicas=5`))
     assert.equal(five.text.replace('replicas: 5', 'replicas: 3'), three.text)
   })
 
@@ -257,7 +256,9 @@ describe('pods of the Helm chart', { skip: withoutPrivateNetworks() || skipWitho
     const { namespace, secrets } = await createSecrets(network, typedUnder('Argo CD and helm template', 'kubectl'))
     const options = ['--namespace', namespace, ...set('tls.issuerRef.name=private-ca')]
     const { manifest, objectOf } = await render(...options, '--set', values)
-    const [issuer, volume, files] = [network.folder('issuer'), network.folder('tls'), network.folder('client')]
+    const issuer = network.folder('issuer')
+    const volume = network.folder('tls')
+    const files = network.folder('client')
     const renew = () => issue(issuer, volume, objectOf('Certificate').spec)
     await renew()
     secrets.set(objectOf('Certificate').spec.secretName, volume)
@@ -310,7 +311,8 @@ describe('pods of the Helm chart', { skip: withoutPrivateNetworks() || skipWitho
       skip: skipWithout('prometheus'),
     }, async () => {
       const { kubernetes, secrets, objectOf, files, host, type, login } = release
-      const [heading, password] = ['Scrape with the Prometheus operator', 'spring-tide\n']
+      const heading = 'Scrape with the Prometheus operator'
+      const password = 'spring-tide\n'
       writeFileSync(join(files, 'password'), password)
       const inPod = typedUnder(heading, 'kubectl').flatMap(({ command }) => command.split(' -- ')[1] ?? [])
       for (const command of inPod) await type(command)

@@ -50,12 +50,14 @@ it('`tidelog link` from an Apache Kafka with OAUTHBEARER and ACLs', {
   const target = cleanups.use(await Tidelog.start({ dataDir: join(dir.path, 'data'), set: authorizer }))
   let user = 'admin'
   const provider = cleanups.use(await tokenEndpoint(() => [200, { access_token: tokenOf(user, 5) }]))
-  const [old, file] = [`${kafka.host}:${kafka.port}`, join(dir.path, 'old.properties')]
+  const old = `${kafka.host}:${kafka.port}`
+  const file = join(dir.path, 'old.properties')
   const settings = [`token.endpoint.url=${provider.url}`, 'client.id=link', 'client.secret=low-water'].map(
     line => `sasl.oauthbearer.${line}`,
   )
   writeFileSync(file, ['security.protocol=SASL_PLAINTEXT', 'sasl.mechanism=OAUTHBEARER', ...settings].join('\n'))
-  const [there, here] = [new Cli(old, { TIDELOG_CLIENT_CONFIG: file }), new Cli(target.address)]
+  const there = new Cli(old, { TIDELOG_CLIENT_CONFIG: file })
+  const here = new Cli(target.address)
   const link = (words: string) => here.start(['link', ...words.split(' '), '--from', old, '--from-config', file])
   const atKafka = (words: string) => there.text(words.split(' '))
   const as = (name: string, run: () => Promise<Ended>) => {

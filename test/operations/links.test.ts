@@ -222,7 +222,8 @@ it('the documented steps of "A standby region" fail over to a region 150 ms away
   const [copy, promote, remove, copyBack, ...more] = linesOf('A standby region') as [Typed, Typed, Typed, Typed]
   assert.deepEqual(more, [])
   await using dir = await tempDir()
-  const [port, inside] = [await steadyPort(), await steadyPort()]
+  const port = await steadyPort()
+  const inside = await steadyPort()
   await using cable = await Link.to(port)
   cable.oneWayMs = 75
   const authority = await TestAuthority.make(dir.path)
@@ -256,7 +257,8 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
   assert.equal((await refused.ended()).code, 0)
   writeFileSync(file, properties('low-water'))
 
-  const [atEast, atWest] = [new Cli(`localhost:${cable.port}`, { TIDELOG_CLIENT_CONFIG: file }), new Cli(west.address)]
+  const atEast = new Cli(`localhost:${cable.port}`, { TIDELOG_CLIENT_CONFIG: file })
+  const atWest = new Cli(west.address)
   await atEast.text(['topic', 'create', 'payments', '--partitions', '2'])
   await atEast.text(['produce', 'payments'], Array.from({ length: 200 }, (_, i) => `early-${i}\n`).join(''))
   const consumed = (await atEast.text(['consume', 'payments', '--group', 'ledger'])).trimEnd().split('\n')

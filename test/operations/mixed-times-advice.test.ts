@@ -46,7 +46,8 @@ describe('a data directory that mixes older and newer files', () => {
 describe('a journal directory whose data directory is lost', () => {
   it('is refused until its files are moved aside, and the restored backup then starts', async () => {
     const { dir, refusal, endsWith } = await copyOf('killed')
-    const [fast, aside] = [`${dir}-fast`, `${dir}-aside`]
+    const fast = `${dir}-fast`
+    const aside = `${dir}-aside`
     const move = ['move-journal', '--data-dir', dir, '--to', fast]
     await offline.text(move)
     await rm(dir, { recursive: true })

@@ -14,7 +14,8 @@ const newSecret = 'another secret, wrapped\nas openssl rand -base64 does\n'
 
 test('an operator rotates the cluster secret by changing its file and doing a rolling restart', async () => {
   await using all = await site()
-  const [file, old] = [join(all.path, 'secret'), join(all.path, 'old')]
+  const file = join(all.path, 'secret')
+  const old = join(all.path, 'old')
   await copyFile(file, old)
   await writeFile(file, '')
   await all.first.process.logs(/keeping the cluster secret/)
@@ -51,7 +52,8 @@ test('an operator rotates the cluster secret with two rolling restarts if its fi
 
 test('health reports a node with the old cluster secret, and updating its file repairs the cluster', async () => {
   await using all = await site()
-  const [file, own] = [join(all.path, 'secret'), join(all.path, 'own')]
+  const file = join(all.path, 'secret')
+  const own = join(all.path, 'own')
   await copyFile(file, own)
   addFlags(all.third, '--cluster-secret-file', own)
   await all.third.restart()

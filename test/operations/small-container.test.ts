@@ -170,7 +170,8 @@ it('a broker with 256 MiB of memory searches and compacts a segment that decompr
   if (group === null) return t.skip('needs the right to make a memory cgroup')
   await using dir = await tempDir()
   await using built = await builtPackage()
-  const [program, under] = [join(built.path, 'bin', 'tidelog.cjs'), [...group.under, process.execPath]]
+  const program = join(built.path, 'bin', 'tidelog.cjs')
+  const under = [...group.under, process.execPath]
   await using tidelog = await Tidelog.start({ program, under, dataDir: dir.path, httpPort: 0, set })
   const api = apiAt(tidelog.httpPort)
   const work = async () => {

@@ -46,7 +46,8 @@ async function underLoad(cluster: Machines, steps: readonly (() => Promise<void>
   for (const { stderr } of [producer, consumer]) stderr.on('data', text => (errors += text))
   const next = Array.from({ length: keys }, (_, key) => key)
   const wrong: string[] = []
-  let [sent, read] = [0, 0]
+  let sent = 0
+  let read = 0
   createInterface(consumer.stdout).on('line', line => {
     const number = Number(line)
     if (number !== next[number % keys]) wrong.push(`${number} in place of ${next[number % keys]}`)

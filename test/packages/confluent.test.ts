@@ -14,8 +14,10 @@ it("Confluent's JavaScript consumer gets each record once across calls of `broke
   await broker.produce('t', { value: 'seed' })
   const seeded = await broker.snapshot()
   const kafka = new Kafka({ kafkaJS: { brokers: [broker.bootstrap] } })
-  const [producer, consumer] = [kafka.producer(), kafka.consumer({ kafkaJS: { groupId: 'app' } })]
-  const [sent, got]: [string[], string[]] = [[], []]
+  const producer = kafka.producer()
+  const consumer = kafka.consumer({ kafkaJS: { groupId: 'app' } })
+  const sent: string[] = []
+  const got: string[] = []
   try {
     await Promise.all([producer.connect(), consumer.connect()])
     await consumer.subscribe({ topics: ['t'] })

@@ -11,7 +11,8 @@ import { kcat, withoutKcat } from '../support/kcat.ts'
 import { bundlers, missing, noOldest, oldestNode, packIn, runtimeEnv, runtimes } from '../support/packed-package.ts'
 import { type TempDir, tempDir } from '../support/temp-dir.ts'
 
-const [user, password] = ['ada', 'open sesame']
+const user = 'ada'
+const password = 'open sesame'
 const codecs = ['gzip', 'snappy', 'lz4', 'zstd']
 /** Longer than a block of snappy or LZ4. */
 const text = Array.from({ length: 3000 }, (_, i) => `order ${i} was paid and has been shipped`).join()
@@ -35,7 +36,8 @@ describe('the installed tidelog/kafka', { skip: noOldest || withoutKcat }, () =>
     dir = await tempDir()
     broker = await startBroker({ tls: true, users: { [user]: password } })
     writeFileSync(pathOf('ca.pem'), broker.tlsFor().ca ?? '')
-    const [project, tools] = [pathOf('project'), pathOf('tools')]
+    const project = pathOf('project')
+    const tools = pathOf('tools')
     for (const cwd of [project, tools]) {
       mkdirSync(cwd)
       writeFileSync(join(cwd, 'package.json'), '{ "private": true }')
@@ -106,7 +108,8 @@ describe('the installed tidelog/kafka', { skip: noOldest || withoutKcat }, () =>
   const load = (name: string) => createRequire(pathOf('tools', 'package.json'))(name)
   const builds = {
     async esbuild(entry: string, folder: string, file: string): Promise<unknown[]> {
-      const [format, outfile] = [file.endsWith('.mjs') ? 'esm' : 'cjs', join(folder, file)]
+      const format = file.endsWith('.mjs') ? 'esm' : 'cjs'
+      const outfile = join(folder, file)
       const options = { entryPoints: [entry], bundle: true, platform: 'node', format, outfile }
       return (await load('esbuild').build(options)).warnings
     },

@@ -83,8 +83,11 @@ describe('the package tidelog-nestjs', () => {
     assert.match(await jest(process.execPath), /5 passed/)
     // As older projects have it: TypeScript's old resolution, which reads no `exports`, and ts-jest checks the types.
     const compilerOptions = {
-      ...{ module: 'commonjs', target: 'ES2021', skipLibCheck: true },
-      ...{ experimentalDecorators: true, emitDecoratorMetadata: true },
+      module: 'commonjs',
+      target: 'ES2021',
+      skipLibCheck: true,
+      experimentalDecorators: true,
+      emitDecoratorMetadata: true,
     }
     writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions }))
     assert.match(await jest(oldest), /5 passed/)

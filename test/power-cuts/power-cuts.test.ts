@@ -53,7 +53,8 @@ it('the simulated drive keeps a flushed write, and loses one that only reached i
 }, async () => {
   await using dir = await tempDir()
   await using drive = await Drive.create(join(dir.path, 'drive'), ext4, seed)
-  const [path, flushed] = [join(dir.path, 'drive', 'file'), Buffer.alloc(4096, 1)]
+  const path = join(dir.path, 'drive', 'file')
+  const flushed = Buffer.alloc(4096, 1)
   await writeFile(path, flushed, { flush: true })
   await run('dd', 'if=/dev/zero', `of=${path}`, 'bs=4096', 'count=1', 'oflag=direct', 'conv=notrunc')
   await drive.order({ do: 'cut', atFlush: 0 })

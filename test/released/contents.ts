@@ -80,7 +80,8 @@ export async function configsOf(client: KafkaClient, kind: keyof typeof resource
 }
 
 async function partitionOf(client: KafkaClient, topic: string, partition: number): Promise<PartitionContents> {
-  const [start, end] = [await client.earliest(topic, partition), await client.latest(topic, partition)]
+  const start = await client.earliest(topic, partition)
+  const end = await client.latest(topic, partition)
   const batches: string[] = []
   for (let offset = start; offset < end; ) {
     const read = await client.fetch(topic, partition, offset, { maxWaitMs: storeWaitMs })

@@ -85,15 +85,15 @@ export async function surfaceOf(checkout: string): Promise<Surface> {
   const { exitCodes } = await load<typeof import('../../src/base/errors.ts')>('src/base/errors.ts')
   const { tokens } = await load<typeof import('../../src/cli/consume/format.ts')>('src/cli/consume/format.ts')
   const { fields } = await load<typeof import('../../src/cli/produce/template.ts')>('src/cli/produce/template.ts')
-  const { groupConfigTable } = await load<typeof import('../../src/config/group-config-table.ts')>(
-    'src/config/group-config-table.ts',
+  const { groupConfigList } = await load<typeof import('../../src/config/group-config-list.ts')>(
+    'src/config/group-config-list.ts',
   )
   return {
     exports: Object.keys(index).sort(),
     exitCodes,
     commands: await commandsOf((await load<typeof import('../../src/cli/verbs.ts')>('src/cli/verbs.ts')).verbs),
     ...(await configsOf(load)),
-    groupConfigs: Object.fromEntries(groupConfigTable.map(row => [row.name, row.default])),
+    groupConfigs: Object.fromEntries(groupConfigList.map(row => [row.name, row.default])),
     formatTokens: Object.keys(tokens),
     templateFields: Object.keys(fields),
     metrics: await metricsOf(load),
@@ -129,24 +129,27 @@ function commandSurface({ registeredArguments: words, options }: Command): Comma
 }
 
 async function configsOf(load: Load): Promise<Pick<Surface, 'flags' | 'brokerConfigs' | 'topicConfigs'>> {
-  const { optionTable } = await load<typeof import('../../src/server/settings/settings.ts')>(
+  const { optionList } = await load<typeof import('../../src/server/settings/settings.ts')>(
     'src/server/settings/settings.ts',
   )
+  const { brokerConfigNames } = await load<typeof import('../../src/config/config-definitions.ts')>(
+    'src/config/config-definitions.ts',
+  )
   const configs = await load<typeof import('../../src/config/configs.ts')>('src/config/configs.ts')
-  const { brokerConfigTable } = await load<typeof import('../../src/config/broker-config-table.ts')>(
-    'src/config/broker-config-table.ts',
+  const { brokerConfigList } = await load<typeof import('../../src/config/broker-config-list.ts')>(
+    'src/config/broker-config-list.ts',
   )
-  const { topicConfigTable } = await load<typeof import('../../src/config/topic-config-table.ts')>(
-    'src/config/topic-config-table.ts',
+  const { topicConfigList } = await load<typeof import('../../src/config/topic-config-list.ts')>(
+    'src/config/topic-config-list.ts',
   )
-  const synonyms = topicConfigTable.flatMap(row => ('synonyms' in row ? row.synonyms : []))
-  const defaults = new Map([...synonyms, ...brokerConfigTable].map(row => [row.name as string, row.default]))
+  const synonyms = topicConfigList.flatMap(row => ('synonyms' in row ? row.synonyms : []))
+  const defaults = new Map([...synonyms, ...brokerConfigList].map(row => [row.name as string, row.default]))
   // Its default is empty, which cannot be set.
   defaults.set('tidelog.store.url', 'off')
-  const ofBroker = Array.from(configs.brokerConfigNames(), name => [name, defaults.get(name) ?? '1'] as const)
-  const ofTopic = topicConfigTable.map(row => [row.name, row.default ?? '1'] as const)
+  const ofBroker = Array.from(brokerConfigNames(), name => [name, defaults.get(name) ?? '1'] as const)
+  const ofTopic = topicConfigList.map(row => [row.name, row.default ?? '1'] as const)
   return {
-    flags: Object.fromEntries(optionTable.map(({ name, value }) => [`--${name}`, value])),
+    flags: Object.fromEntries(optionList.map(({ name, value }) => [`--${name}`, value])),
     brokerConfigs: Object.fromEntries(ofBroker.filter(each => configs.parseBrokerConfigs([each]).ok)),
     topicConfigs: Object.fromEntries(ofTopic.filter(each => configs.checkTopicConfigs([each]).error === null)),
   }

@@ -63,7 +63,8 @@ function damaged(valid: Buffer, starts: readonly number[]): Buffer {
 function check(input: Buffer, base: number): void {
   const bound = (most: number) => (prng.chance(0.1) ? prng.between(0, most) : Number.POSITIVE_INFINITY)
   const state = Float64Array.of(base, 3, base + bound(8), bound(100), bound(input.length))
-  const [native, portable] = [state.slice(), state.slice()]
+  const native = state.slice()
+  const portable = state.slice()
   verifyBatches(input, native)
   verifyInScript(input, portable)
   if (native.some((value, i) => value !== portable[i]))

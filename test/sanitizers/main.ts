@@ -36,7 +36,8 @@ for (const name of positionals) assert.ok(name in parts, `the parts are ${Object
 for (const [name, { options, runtime, args }] of Object.entries(parts)) {
   if (positionals.length > 0 && !positionals.includes(name)) continue
   await using dir = await tempDir()
-  const [bin, reports] = [join(dir.path, 'bin'), join(dir.path, 'reports')]
+  const bin = join(dir.path, 'bin')
+  const reports = join(dir.path, 'reports')
   for (const folder of [bin, reports]) mkdirSync(folder)
   const flags = `-g -fsanitize=${options} -fno-sanitize-recover=all`
   // These programs run without the runtime, which objects to their allocations.

@@ -142,7 +142,8 @@ describe('the client of Azure Blob Storage', () => {
   })
 
   it('connects through HTTPS_PROXY', async t => {
-    const [proxy, target] = [await service(t, () => [400, {}]), await service(t, () => [400, {}])]
+    const proxy = await service(t, () => [400, {}])
+    const target = await service(t, () => [400, {}])
     proxy.server.on('connect', (_, socket: Socket) => socket.end('HTTP/1.1 403 Forbidden\r\n\r\n'))
     const url = `azure://tide/logs?endpoint=${target.url.replace('http', 'https')}`
     const store = (await openStore(url, { ...withKey, HTTPS_PROXY: proxy.url })) as ObjectStore

@@ -46,7 +46,8 @@ async function mock(t: TestContext, respond: (request: Asked) => Reply = () => [
 }
 
 async function opened(t: TestContext, query: string, environment: Environment, respond?: (request: Asked) => Reply) {
-  const [bucket, clock] = [await mock(t, respond), new ManualClock()]
+  const bucket = await mock(t, respond)
+  const clock = new ManualClock()
   const store = await openStore(`s3://tide?endpoint=${bucket.origin}&${query}`, environment, { clock })
   assert.ok(store !== null)
   t.after(() => store.close())

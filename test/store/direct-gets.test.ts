@@ -112,7 +112,8 @@ describe('a large read from S3', { timeout: 50_000 }, () => {
     skip: skipWithout('openssl'),
   }, async () => {
     await using dir = await tempDir()
-    const [keyPath, certPath] = [`${dir.path}/key`, `${dir.path}/cert`]
+    const keyPath = `${dir.path}/key`
+    const certPath = `${dir.path}/cert`
     const about = ['-subj', '/CN=store', '-addext', 'subjectAltName=IP:127.0.0.1', '-days', '2']
     const kind = ['-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes']
     execFileSync('openssl', ['req', ...kind, '-keyout', keyPath, '-out', certPath, ...about], { stdio: 'ignore' })

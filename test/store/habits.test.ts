@@ -84,7 +84,8 @@ it('`store check` detects a store that lets two conditional puts succeed in only
 
 it('`store check` runs fewer races of conditional puts on a slow store, and says so', async () => {
   await using store = await storeWith({})
-  const [sound, clock] = [store.put.bind(store), new ManualClock()]
+  const sound = store.put.bind(store)
+  const clock = new ManualClock()
   store.put = (...request) => {
     clock.advance(500)
     return sound(...request)

@@ -13,7 +13,9 @@ import { serve } from '../support/identity-provider.ts'
 import { eventually } from '../support/waiting.ts'
 import { put } from './contract.ts'
 
-const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000]
+const minuteMs = 60_000
+const hourMs = 3_600_000
+const dayMs = 86_400_000
 
 async function opened(t: TestContext, url: string, environment: Environment, clock = new ManualClock()) {
   const store = (await openStore(url, environment, { clock })) as ObjectStore
@@ -76,7 +78,8 @@ describe('expiring object store credentials', () => {
   it('cause a warning after half of their lifetime if renewals fail, until a renewal succeeds', async () => {
     const clock = new ManualClock()
     const endMs = clock.nowMs() + hourMs
-    let [loads, isFailing] = [0, false]
+    let loads = 0
+    let isFailing = false
     const source = new RefreshingCredentialSource(async () => {
       loads++
       if (isFailing) throw new Error('the role is gone')

@@ -39,7 +39,8 @@ describe('the S3 client on a slow network', { timeout: 50_000 }, () => {
   it("does not reuse an upload's buffer while it is still sending, even after the server has responded", async t => {
     const { store, nextRequest } = await linked(t)
     const pool = new BufferPool(0)
-    const [buffer, small] = [pool.take(48 << 20), pool.take(4096)]
+    const buffer = pool.take(48 << 20)
+    const small = pool.take(4096)
     for (const sent of [small, buffer]) {
       const putting = store.put('key', ropeOf(sent.bytes.fill(7)), 0, false)
       const [request, response] = await nextRequest()
@@ -84,7 +85,8 @@ describe('the S3 client on a slow network', { timeout: 50_000 }, () => {
     const stored = put(withSecondAttempts(store, clock), 'a', ropeOf(Buffer.alloc(1_000_000)))
     const [first] = await nextRequest()
     await first.toArray()
-    const [closed, again] = [once(first.socket, 'close'), nextRequest()]
+    const closed = once(first.socket, 'close')
+    const again = nextRequest()
     await clock.run(1000)
     const [second, response] = await again
     assert.equal(Buffer.concat(await second.toArray()).length, 1_000_000)

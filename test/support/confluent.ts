@@ -49,7 +49,8 @@ export async function installConfluent(build: Build): Promise<string | null> {
   // As one file, so that Node's headers are compiled once. common.cc specializes templates that the others use.
   const sources = new Set(['src/common.cc', ...globSync('src/*.cc', { cwd })])
   writeFileSync(join(cwd, 'all.cc'), [...sources].map(file => `#include "${file}"\n`).join(''))
-  const [c, cpp] = ['deps/librdkafka/src', 'deps/librdkafka/src-cpp']
+  const c = 'deps/librdkafka/src'
+  const cpp = 'deps/librdkafka/src-cpp'
   const includes = ['.', c, cpp, '../../nan', join(process.execPath, '../../include/node')].map(path => `-I${path}`)
   const inputs = ['all.cc', `${cpp}/librdkafka++.a`, `${c}/librdkafka.a`]
   const flags = ['-std=c++20', '-w', '-shared', '-fPIC', build === 'quick' ? '-O0' : '-O2']

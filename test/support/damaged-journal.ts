@@ -45,7 +45,7 @@ export async function corruptRaftEntries(dir: string, text: string): Promise<voi
   let isReached = false
   for (let position = sectorBytes; position < bytes.length; position += sectorBytes) {
     const group = decodeGroupHeader(bytes, position, salt)
-    for (let [left, at] = [group?.entries ?? 0, position + groupHeaderBytes]; left > 0; left--) {
+    for (let left = group?.entries ?? 0, at = position + groupHeaderBytes; left > 0; left--) {
       const { kind, length } = decodeEntryHeader(bytes, at) as EntryHeader
       const body = bytes.subarray(at + entryHeaderBytes, at + entryHeaderBytes + length)
       isReached ||= kind === entryKinds.raftEntry && body.includes(text)

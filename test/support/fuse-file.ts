@@ -56,7 +56,10 @@ function dispatch(fuse: number, file: FuseFile, message: Buffer, serve: (request
     const limits = file.isConcurrent ? concurrentMax | (concurrentMax << 16) : 0
     reply(struct(64, { 0: 7, 4: 31, 12: flags, 16: limits, 20: writeBytesMax, 28: writeBytesMax / 4096 }))
   } else if (opcode === opcodes.getattr || opcode === opcodes.setattr) {
-    const [inode, size, mode, links] = [16, 24, 76, 80]
+    const inode = 16
+    const size = 24
+    const mode = 76
+    const links = 80
     const attributes = struct(104, { [inode]: 1, [mode]: 0o100600, [links]: 1 })
     attributes.writeUIntLE(file.bytes, size, 6)
     reply(attributes)

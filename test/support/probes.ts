@@ -111,7 +111,8 @@ const memory = new BufferPool(1 << 20)
 /** As node 2, which asks node 1 who it is. */
 export const probePeer: Probe = (port, client) =>
   new Promise(resolve => {
-    const [one, two] = [1, 2] as unknown as readonly [NodeId, NodeId]
+    const one = 1 as NodeId
+    const two = 2 as NodeId
     const self = { clusterId: null, diskId: null, nodeId: two, incarnation: 0, lostDisks: [], address: null }
     const introduction = {
       self: { ...self, featureLevels: [1, 100] as const, members: [one, two] },

@@ -83,7 +83,8 @@ async function borders(tools: Tools): Promise<void> {
     tools.ok('kafka-console-producer', ['--topic', TOPIC], `${values.join('\n')}\n`)
   same('the borders of an empty topic', await found(), [0, 0, null, 0, 0])
 
-  const [newest, end] = [gone.length, gone.length + inBoth.length]
+  const newest = gone.length
+  const end = gone.length + inBoth.length
   await produce(gone)
   await eventually(MOVED_MS, 'the first upload', async () => (await at('latest-tiered')) === newest - 1)
   await produce(inBoth)

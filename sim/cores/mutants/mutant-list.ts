@@ -75,7 +75,7 @@ export const clusterMutants: readonly ClusterMutant[] = [
     },
   ]),
   planted('close', 'loses the producer state when it resumes after a restart', 30, [
-    chain('resume.ts', 'local.producers = tableOf(producers)', 'local.producers = tableOf([])'),
+    chain('resume.ts', 'local.producers = byProducerId(producers)', 'local.producers = byProducerId([])'),
   ]),
   planted('close', 'resumes a segment with several replicas after a restart', 22, [
     meta('chain-changes.ts', "segment?.state !== 'open' || segment.replicas.length !== 1", "segment?.state !== 'open'"),
@@ -84,8 +84,8 @@ export const clusterMutants: readonly ClusterMutant[] = [
   planted('close', 'begins to write before it has loaded the producer state', 194, [
     chain(
       'local-replicas.ts',
-      'return proposed?.end === end ? proposed : store.summary(id, end)',
-      'return store.summary(id, end)',
+      'return proposed?.end === end ? proposed : storage.summary(id, end)',
+      'return storage.summary(id, end)',
     ),
   ]),
   planted('close', 'stores a retry again', 3, [

@@ -23,7 +23,7 @@ export const roleMutants: readonly ClusterMutant[] = [
     'a cache copy responds to a fence as if it were a replica',
     2,
     chain(
-      'recoverer.ts',
+      'segment-recovery.ts',
       'for (const { nodeId } of replicas) {',
       'for (const { nodeId } of [...replicas, { nodeId: stateOf(context.chain, partition).record!.chain.at(-1)!.writer }]) {',
     ),

@@ -123,7 +123,9 @@ function thinLink(stage: Stage, nodeId: NodeId): () => void {
     sent.type === 'chain' && 'batches' in sent.message
       ? sent.message.batches.reduce((sum, one) => sum + one.bytes, 0)
       : 0
-  let [bytes, msPerByte, freeMs] = [0, 0, 0]
+  let bytes = 0
+  let msPerByte = 0
+  let freeMs = 0
   cluster.network.interceptors.push((_from, to, message, deliver) => {
     const size = to === nodeId ? bytesOf(message as PeerMessage) : 0
     bytes += size
@@ -343,7 +345,8 @@ const dropOuts = story(
       }
       return segmentsOf(stage).map(({ id }) => id)
     }
-    const [before, after] = [dropOut(3), dropOut(5)]
+    const before = dropOut(3)
+    const after = dropOut(5)
     const rolled = after.filter(id => !before.includes(id)).length
     stage.promise(rolled === 0, `${rolled} partitions have rolled`)
     stage.promise(
@@ -373,7 +376,8 @@ const relapses = story(
     }
     for (const end of ['stop', 'stop', 'crash'] as const)
       stage.promise(waitAfter(end) < 15_000, `a ${end} is no relapse`)
-    const [second, third] = [waitAfter('crash'), waitAfter('crash')]
+    const second = waitAfter('crash')
+    const third = waitAfter('crash')
     stage.promise(second > 15_000 && third > second + 5000, `it waits ${second} and ${third} ms`)
   },
 )

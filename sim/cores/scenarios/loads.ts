@@ -16,8 +16,12 @@ const laggingReplica = story(
   {
     clients,
     chain: {
-      ...{ inflightBytesMax: 1000, appendBytesMax: 1000, lagBytesMax: 2000, backlogBytesMax: 15_000 },
-      ...{ lagWaitMs: 1000, replicaTimeoutMs: 5000 },
+      inflightBytesMax: 1000,
+      appendBytesMax: 1000,
+      lagBytesMax: 2000,
+      backlogBytesMax: 15_000,
+      lagWaitMs: 1000,
+      replicaTimeoutMs: 5000,
     },
   },
   stage => {

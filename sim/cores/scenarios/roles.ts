@@ -2,7 +2,7 @@
  * A scenario with separate roles: brokers keep cache copies of the segments they write, and storage nodes hold the
  * replicas.
  */
-import type { NodeRole } from '../../../src/cluster/state/record-tables.ts'
+import type { NodeRole } from '../../../src/cluster/state/record-schemas.ts'
 import type { ClusterRun, ClusterScenario } from '../run.ts'
 import { close } from './close.ts'
 

@@ -16,7 +16,8 @@ const silentReplica = story(
     stage.begin()
     cluster.cut([replica], stage.allBut(replica))
     const { replicaTimeoutMs } = stage.run.conditions.tuning.chain
-    let [reached, sinceMs] = [stage.committed(), cluster.nowMs]
+    let reached = stage.committed()
+    let sinceMs = cluster.nowMs
     for (const untilMs = cluster.nowMs + replicaTimeoutMs - pauseMsMax; cluster.nowMs < untilMs; ) {
       stage.wait(10)
       if (stage.committed() > reached || !stage.isInFlight) sinceMs = cluster.nowMs

@@ -9,7 +9,7 @@ import type { NodeId, SegmentId } from '../../../src/base/ids.ts'
 import type { Prng } from '../../../src/base/prng.ts'
 import type { ChainMessage } from '../../../src/chain/messages.ts'
 import { fenceQuorumOf, type Partition, partitionKey, type Segment } from '../../../src/chain/segment.ts'
-import type { LocalSegment, Recovery, Writer } from '../../../src/chain/state.ts'
+import type { LocalSegment, SegmentRecovery, Writer } from '../../../src/chain/state.ts'
 import { decodeCommand, type ReadCommand } from '../../../src/cluster/commands.ts'
 import type { PeerMessage } from '../../../src/node/peer-messages.ts'
 import { reachedByMajority } from '../../../src/raft/membership.ts'
@@ -110,7 +110,7 @@ export class Stage {
     return this.node(nodeId)?.metadata.partition(this.cluster.partitionId(partition)) ?? null
   }
 
-  recoveryAt(nodeId: number): Recovery | null {
+  recoveryAt(nodeId: number): SegmentRecovery | null {
     const chain = this.node(nodeId)?.chain ?? null
     const recovering = chain?.partitions.get(partitionKey(this.cluster.partitionId(partition)))?.recovering ?? null
     return recovering === null ? null : (chain?.recoveries.get(recovering) ?? null)
@@ -251,7 +251,8 @@ export class Stage {
 
   /** Cuts the link between two nodes, and both notice it. Returns the function that heals it. */
   disconnect(oneId: NodeId, twoId: NodeId): () => void {
-    const [one, two] = [this.node(oneId), this.node(twoId)]
+    const one = this.node(oneId)
+    const two = this.node(twoId)
     if (one === null || two === null) return this.cut('a node is down')
     this.cluster.cut([oneId], [twoId])
     one.losePeer(two)

@@ -4,7 +4,7 @@ import type { ConsumeOptions } from '../../../src/clients/kafka/api/types.ts'
 import { apis } from '../../../src/wire/api-keys.ts'
 import { peekRequest } from '../../../src/wire/headers.ts'
 import { committedValues } from '../../transactions/records.ts'
-import { tableTopic } from '../table.ts'
+import { compactedTopic } from '../compacted-topic.ts'
 import { GroupOracle } from './group-oracle.ts'
 import { decompressed, partitionName } from './logs.ts'
 import { Member, type MemberPlan } from './member.ts'
@@ -71,7 +71,7 @@ export class Group {
       older: new Set(sent.filter(({ outcome }) => typeof outcome !== 'string').map(({ value }) => value)),
       mayRepeat: !isCalm,
       mayBeDead: (value: string) => this.#timeoutMs !== null || ['poison', 'invalid'].includes(kindOf(value)),
-      isCompacted: (partition: string) => partition.startsWith(tableTopic),
+      isCompacted: (partition: string) => partition.startsWith(compactedTopic),
     }
     this.oracle = new GroupOracle(rules, (kind, text) => cluster.broken(kind, `${name}: ${text}`))
     cluster.count(`client: groups from ${this.#from}`)

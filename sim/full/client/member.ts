@@ -11,8 +11,8 @@ import type {
 } from '../../../src/clients/kafka/api/types.ts'
 import { formatError } from '../../single/world.ts'
 import type { NodesCluster } from '../cluster.ts'
+import { compactedTopic } from '../compacted-topic.ts'
 import { topicName } from '../run.ts'
-import { tableTopic } from '../table.ts'
 import type { Delivered, GroupOracle } from './group-oracle.ts'
 import { partitionName } from './logs.ts'
 import type { ClientNetwork } from './network.ts'
@@ -181,11 +181,16 @@ export class Member {
       await process.freeze(blockMs)
     }
     // The compacted topic gets records faster than slow handlers could take them.
-    const waitMs = record.partition.startsWith(tableTopic) ? 0 : this.#plan.drawMs()
+    const waitMs = record.partition.startsWith(compactedTopic) ? 0 : this.#plan.drawMs()
     if (waitMs > 0) await process.sleep(waitMs)
     this.#running.delete(running)
     if (signal.aborted) this.#cluster.count('client: handlers aborted')
-    if (this.#plan.mayPostpone && !signal.aborted && !record.partition.startsWith(tableTopic) && prng.chance(0.02)) {
+    if (
+      this.#plan.mayPostpone &&
+      !signal.aborted &&
+      !record.partition.startsWith(compactedTopic) &&
+      prng.chance(0.02)
+    ) {
       const delayMs = prng.pick([0, 30, 300])
       process.note(`postpones ${record.partition}`, record.offset, delayMs)
       this.#cluster.count('client: handlers postponed')

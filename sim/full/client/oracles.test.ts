@@ -11,7 +11,9 @@ const logOf = (...values: string[]): Logs =>
 function produced(logs: Logs, outcomes: Record<string, number | 'unknown' | 'not stored'>, partition?: number) {
   const sent = Object.entries(outcomes).map(
     ([value, offset]): Sent => ({
-      ...{ producer: 'p', value, partition },
+      producer: 'p',
+      value,
+      partition,
       outcome: typeof offset === 'number' ? { partition: 0, offset } : offset,
     }),
   )
@@ -48,7 +50,8 @@ function consumed(history: string, rules: Partial<GroupRules> = {}): string[] {
   } as const
   const oracle = new GroupOracle({ ...defaults, ...rules }, kind => kinds.push(kind))
   for (const [atMs, step] of history.split(', ').entries()) {
-    const [action, offset] = [step.split(' ')[0], Number(step.split(' ')[1])]
+    const action = step.split(' ')[0]
+    const offset = Number(step.split(' ')[1])
     const record = { partition: 't-0', offset, value: values[offset] || 'aborted', lane: 'key' }
     if (action === 'start' || action === 'handle') oracle.started([record], atMs)
     if (action === 'handle') oracle.finished(record, atMs)

@@ -5,8 +5,8 @@ import type { ReadOptions } from '../../../src/clients/kafka/api/types.ts'
 import { formatError } from '../../single/world.ts'
 import type { Placed } from '../../transactions/oracle.ts'
 import type { NodesCluster } from '../cluster.ts'
+import { compactedTopic } from '../compacted-topic.ts'
 import { topicName } from '../run.ts'
-import { tableTopic } from '../table.ts'
 import { type Logs, logsOf, partitionName } from './logs.ts'
 import type { ClientNetwork } from './network.ts'
 import { ClientProcess } from './process.ts'
@@ -45,7 +45,8 @@ export class Reader {
   whyBehind(logs: Logs): string | null {
     for (const [{ topic, records }, partitions] of this.#followers) {
       for (const [name, log] of logsOf(logs, topic).slice(0, partitions)) {
-        const [read = -1, last = -1] = [records.get(name)?.at(-1)?.offset, log.at(-1)?.offset]
+        const read = records.get(name)?.at(-1)?.offset ?? -1
+        const last = log.at(-1)?.offset ?? -1
         if (read < last) return `${name} is read up to ${read}, and has a record at ${last}`
       }
     }
@@ -67,7 +68,7 @@ export class Reader {
         const wanted = (logs.get(name) ?? []).filter(({ offset }) => offset >= from && offset <= last)
         const offsets = new Set(wanted.map(({ offset }) => offset))
         // Compaction may have removed a record since it was read.
-        const kept = topic === tableTopic ? read.filter(({ offset }) => offsets.has(offset)) : read
+        const kept = topic === compactedTopic ? read.filter(({ offset }) => offsets.has(offset)) : read
         for (let i = 0; i < Math.max(kept.length, wanted.length); i++) {
           if (kept[i]?.offset === wanted[i]?.offset && kept[i]?.value === wanted[i]?.value) continue
           this.process.broken('wrong read', `${name} yields ${describe(kept[i])} instead of ${describe(wanted[i])}`)

@@ -5,9 +5,9 @@
 import { apis } from '../../../src/wire/api-keys.ts'
 import { startClients } from '../../transactions/clients.ts'
 import { inputTopic, outputTopic, TransactionWorkload } from '../../transactions/workload.ts'
+import { CompactedTopic, compactedTopic } from '../compacted-topic.ts'
 import { KafkaClient } from '../kafka-client.ts'
 import { topicName } from '../run.ts'
-import { Table, tableTopic } from '../table.ts'
 import { groundAt } from '../transactions.ts'
 import { deadLetterTopic, Group, lateTopic } from './group.ts'
 import { partitionName } from './logs.ts'
@@ -34,7 +34,7 @@ export class Workload extends Programs {
   readonly #sent: Sent[] = []
   #reader: Reader | null = null
   #transactions: TransactionWorkload | null = null
-  #table: Table | null = null
+  #table: CompactedTopic | null = null
   #producersStarted = 0
   #isStopping = false
 
@@ -57,8 +57,8 @@ export class Workload extends Programs {
     await run.createTopic(deadLetterTopic, 1, { 'min.insync.replicas': String(prng.pick([2, 3])) })
     if (hasTransactions) await this.#beginTransactions()
     if (hasTable) {
-      this.#table = new Table(run)
-      this.#topics.push(tableTopic)
+      this.#table = new CompactedTopic(run)
+      this.#topics.push(compactedTopic)
       await this.#table.begin()
     }
     if (hasWideTopic) await this.#beginWideTopic()

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../../../src/base/ids.ts'
-import type { Journal } from '../../../src/cluster/journals.ts'
+import type { DisklessJournal } from '../../../src/cluster/diskless-journals.ts'
 import type { Engine } from '../../../src/engine/engine.ts'
 import { handOverMs } from '../../../src/node/settings.ts'
 import { isSeal, journalObjectKey, parseJournalKey } from '../../../src/objects/keys.ts'
@@ -9,7 +9,8 @@ import { disklessScenarios } from '../scenarios/diskless.ts'
 import { runUntil } from '../testing/seeds.ts'
 import { DisklessFixture } from './fixture.ts'
 
-const journalOf = ({ run }: DisklessFixture) => [...(run.metadata?.journals.records.values() ?? [])][0] as Journal
+const journalOf = ({ run }: DisklessFixture) =>
+  [...(run.metadata?.journals.records.values() ?? [])][0] as DisklessJournal
 
 test('a paused leader of a diskless topic acknowledges no record that its successor has missed', async () => {
   const scenario = disklessScenarios.find(({ name }) => name === 'nodes-stored-frozen')

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import type { Offset } from '../../../src/base/ids.ts'
 import { flattenRope, ropeOf } from '../../../src/base/rope.ts'
 import { type TieringSettings, tieringSettings } from '../../../src/config/tiering-settings.ts'
-import type { AppendOutcome, PartitionStore } from '../../../src/engine/api/storage.ts'
+import type { AppendOutcome, PartitionApi } from '../../../src/engine/api/storage.ts'
 import type { SimulatedBucket, StoreRequest } from '../../../src/io/testing/object-store.ts'
 import { buildBatch } from '../../../src/wire/build-batch.ts'
 import { readBatchHeader } from '../../../src/wire/record-batch.ts'
@@ -75,7 +75,7 @@ export class DisklessFixture implements Disposable {
   }
 
   /** The partition at its leader, or undefined if no leader is ready. */
-  partition(topic: string, index = 0): PartitionStore | undefined {
+  partition(topic: string, index = 0): PartitionApi | undefined {
     return this.run.engines.map(engine => engine.topicByName(topic)?.partitions[index]).find(one => one?.isReady)
   }
 

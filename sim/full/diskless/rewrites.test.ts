@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { Offset } from '../../../src/base/ids.ts'
 import { readInOrder, wantedFrom } from '../../../src/broker/records/fetch-read.ts'
 import type { Segment } from '../../../src/chain/segment.ts'
-import type { PartitionStore } from '../../../src/engine/api/storage.ts'
+import type { PartitionApi } from '../../../src/engine/api/storage.ts'
 import { loadParts } from '../../../src/objects/directory.ts'
 import { parsePartitionKey } from '../../../src/objects/keys.ts'
 import { leftOverFolder } from '../../../src/restore/rejoin/take-back.ts'
@@ -71,7 +71,7 @@ test('a fetch that races with compaction does not return aborted records as comm
     return partition.abortedIn(from, to)
   }
   const slow = new Proxy(partition, {
-    get: (_, name: keyof PartitionStore) => {
+    get: (_, name: keyof PartitionApi) => {
       const member = name === 'abortedIn' ? abortedIn : partition[name]
       return typeof member === 'function' ? member.bind(partition) : member
     },

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodeId } from '../../../src/base/ids.ts'
 import { ropeOf } from '../../../src/base/rope.ts'
-import type { PartitionStore } from '../../../src/engine/api/storage.ts'
+import type { PartitionApi } from '../../../src/engine/api/storage.ts'
 import { viewCurrentCluster } from '../../../src/engine/health/cluster-view.ts'
 import { buildBatch } from '../../../src/wire/build-batch.ts'
 import { readBatchHeader } from '../../../src/wire/record-batch.ts'
@@ -105,7 +105,7 @@ test('records that retention has deleted are removed from the object store, even
   await expire(() => {})
   // The next leader still knows the producer: it stores no retry.
   for (const topic of ['stored', 'tiered']) {
-    const { leader } = ground.partition(topic) as PartitionStore
+    const { leader } = ground.partition(topic) as PartitionApi
     run.kill(leader)
     assert.ok(await run.until(() => ground.partition(topic)?.lastStableOffset != null, 10_000))
     await append(topic, 0)

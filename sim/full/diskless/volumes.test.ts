@@ -32,7 +32,8 @@ test('a diskless topic with a journal volume has at most five times the median l
     }
     return (await ground.finish(Promise.all(appends))).sort((a, b) => a - b)[100] as number
   }
-  const [stored, replicated] = [await medianOf('stored'), await medianOf('replicated')]
+  const stored = await medianOf('stored')
+  const replicated = await medianOf('replicated')
   context.diagnostic(`${stored.toFixed(1)} ms on a volume, ${replicated.toFixed(1)} ms replicated`)
   assert.ok(stored <= 5 * replicated)
   assert.equal(ground.count('put', '/j/'), 0)

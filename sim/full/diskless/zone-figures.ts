@@ -12,7 +12,7 @@ const load = { topics: { [disklessTopic]: 12 }, batchBytes: [192 << 10], pauseMs
 
 using ground = await DisklessFixture.start({}, 32 << 20, { hasZones: true, roles: () => Array(6).fill('both') })
 const { run } = ground
-run.links.onBytes = (from, to, bytes) => {
+run.network.onBytes = (from, to, bytes) => {
   if (run.machine(from).rack !== run.machine(to).rack) run.count('zones: bytes across', bytes)
 }
 await withRelayTraffic(run, load, () => run.pass(seconds * 1000))

@@ -199,7 +199,12 @@ export class Linking {
     const toSource = async () => this.source.connect(clock)
     const source = new RemoteCluster({ name: 'the source', bootstrap: [sourceAddress], connect: toSource, clock })
     const copier = new Copier({
-      ...{ source, target, clock, codecs, hasTopic: () => true, hasGroup: () => true },
+      source,
+      target,
+      clock,
+      codecs,
+      hasTopic: () => true,
+      hasGroup: () => true,
       creation: creates ? { replicationFactor: 3, configs: this.#configs } : null,
       intervalMs: run.prng.pick([300, 1000]),
       fetchBytesMax: run.prng.pick([1000, 1 << 20]),

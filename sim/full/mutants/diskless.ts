@@ -4,7 +4,7 @@ import type { Edit } from '../../single/mutant.ts'
 const writer = 'src/engine/diskless/journal-writer.ts'
 const gatherer = 'src/engine/diskless/gatherer.ts'
 const reach = 'src/engine/diskless/store-reachability.ts'
-const changes = 'src/cluster/journal-changes.ts'
+const changes = 'src/cluster/diskless-journal-changes.ts'
 
 const planted = (scenario: string, name: string, ...edits: Edit[]) => ({
   name,
@@ -58,7 +58,7 @@ const ofVolumes = [
 export const disklessMutants = [
   ...ofVolumes,
   planted('frozen', 'takes a journal over without a seal', {
-    file: 'src/objects/journal/sealing.ts',
+    file: 'src/objects/diskless/sealing.ts',
     find: "(await store.put(keyOf(number), body, crc32c, true)) === 'stored'",
     replace: '(await sizeOf(store, keyOf(number))) === null',
   }),
@@ -73,7 +73,7 @@ export const disklessMutants = [
     replace: '',
   }),
   planted('frozen', 'acknowledges journal objects out of order', {
-    file: 'src/objects/journal/queue.ts',
+    file: 'src/objects/diskless/queue.ts',
     find: 'if (sent !== undefined) sent.isStored = true',
     replace: 'for (const one of this.#sent) if (one.object.number <= number) one.isStored = true',
   }),
@@ -109,7 +109,7 @@ export const disklessMutants = [
   }),
   planted('takeovers', 'takes in only the open segments of a journal', {
     file: 'src/cluster/holdings.ts',
-    find: '=> isInJournal(segment))',
+    find: '=> isInDisklessJournal(segment))',
     replace: '=> segment.end === null)',
   }),
   planted('wiped', 'forgets the producers in a takeover', {

@@ -39,7 +39,9 @@ export const nodesMutants: readonly NodesMutant[] = [
     scenario: 'nodes-roles',
     seedsMax: 20,
     kinds: ['cache outlives a start'],
-    edits: [{ file: 'src/node/replicas-on-disk.ts', find: 'await removeCacheFiles(found.store.io.disk)', replace: '' }],
+    edits: [
+      { file: 'src/node/replicas-on-disk.ts', find: 'await removeCacheFiles(found.logManager.io.disk)', replace: '' },
+    ],
   },
   ...joinMutants,
   ...refusedDiskMutants,
@@ -82,12 +84,12 @@ export const nodesMutants: readonly NodesMutant[] = [
     seedsMax: 30,
     edits: [
       {
-        file: 'src/log/recovery/journal-findings.ts',
+        file: 'src/log/crash-recovery/journal-findings.ts',
         find: 'if (found.held !== null && found.held.end > end) found.held =',
         replace: 'if (found.held !== null && found.held.end > end) void',
       },
       {
-        file: 'src/log/recovery/recovery.ts',
+        file: 'src/log/crash-recovery/recovery.ts',
         find: 'const heldEnd = Math.min(held.end, replica.end ?? held.end)',
         replace: 'const heldEnd = held.end',
       },

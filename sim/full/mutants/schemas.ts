@@ -5,7 +5,8 @@ function planted(name: string, scenario: string, kind: string, file: string, fin
   return { name, scenario: `schemas-${scenario}`, seedsMax: 30, kinds: [kind], edits: [{ file, find, replace }] }
 }
 
-const [stored, view] = ['src/cluster/schemas/stored-registry.ts', 'src/services/registry/view.ts']
+const stored = 'src/cluster/schemas/stored-registry.ts'
+const view = 'src/services/registry/view.ts'
 
 export const schemaMutants: readonly NodesMutant[] = [
   planted(

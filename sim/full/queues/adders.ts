@@ -153,7 +153,8 @@ export class Adders implements Feature {
         else {
           for (const { offset, value } of read.records)
             log.set(nameOf({ partition, offset }), this.#jobs[Number(`${value}`)])
-          ;[from, end] = [read.next, read.highWatermark]
+          from = read.next
+          end = read.highWatermark
         }
       }
     }

@@ -137,7 +137,8 @@ export class Jobs implements Feature {
 
   async #readTopics(): Promise<boolean> {
     const { ground } = this
-    const [jobs, letters] = [await this.#read(jobsTopic), await this.#read(lettersTopic)]
+    const jobs = await this.#read(jobsTopic)
+    const letters = await this.#read(lettersTopic)
     if (jobs === null || letters === null) return false
     this.#log = jobs.flatMap((records, partition) => records.map(record => ground.stored(partition, record)))
     this.#letters = letters.flat().flatMap(letter => {
@@ -158,7 +159,8 @@ export class Jobs implements Feature {
           const read = await broker.ownGateway('User:simulated').read({ topic, partition, from, isCommitted: true })
           if (read.error !== 'NONE' || (read.next <= from && from < read.highWatermark)) return null
           records.push(...read.records.map(one => ({ ...one, value: one.value && Buffer.from(one.value) })))
-          ;[from, end] = [read.next, read.highWatermark]
+          from = read.next
+          end = read.highWatermark
         }
         all.push(records)
       }

@@ -104,7 +104,8 @@ export class Members implements Feature {
       await this.#commit(member)
       if (kept !== null && !happens(0.5)) {
         member.owned = kept
-        ;[kept, mustReport] = [null, true]
+        kept = null
+        mustReport = true
         this.#count('revocations')
       }
       const sentMs = cluster.scheduler.nowMs

@@ -116,17 +116,18 @@ async function shareSession(ground: QueueContext, prng: Prng, memberId: string, 
   const node = await client.findLeader(jobsTopic, partition)
   const incarnation = run.machines.get(node)?.incarnation
   const topic = incarnation?.engine?.topicByName(jobsTopic)
-  const store = topic?.partitions[partition]
-  if (topic === undefined || store === undefined) return
+  const log = topic?.partitions[partition]
+  if (topic === undefined || log === undefined) return
   const topics = <B>(acknowledgementBatches: B[]) => [
     { topicId: topic.id, partitions: [{ partitionIndex: partition, acknowledgementBatches }] },
   ]
   // The protocol does not tell a share consumer the owner epoch.
-  const owner = () => incarnation?.broker?.queues.loaded.find(groupId, store)?.ownerEpoch ?? null
+  const owner = () => incarnation?.broker?.queues.loaded.find(groupId, log)?.ownerEpoch ?? null
   let epoch = 0
   const session = () => ({ groupId, memberId, shareSessionEpoch: epoch++ })
   for (let left = prng.between(1, 5); left > 0 && !ground.isOver && !ground.isResting; left--) {
-    const [askedMs, ownerBefore] = [ground.nowMs, owner()]
+    const askedMs = ground.nowMs
+    const ownerBefore = owner()
     const limits = { maxWaitMs: waitMs, minBytes: 1, maxRecords: 3, batchSize: 3, shareAcquireMode: prng.between(0, 2) }
     const request = { ...session(), ...limits, topics: topics([]), forgottenTopicsData: [] }
     const fetched = await client.call(node, apis.shareFetch, 2, request)

@@ -219,7 +219,8 @@ export class RelayTraffic {
    */
   async #sendOnTwoConnections(client: ZoneClient, producer: Producer): Promise<number> {
     const { acknowledged, sends, unanswered } = producer
-    const [first, second] = [client.anyNode(), client.anyNode()]
+    const first = client.anyNode()
+    const second = client.anyNode()
     const incarnations = this.#incarnations()
     const underWay: Promise<boolean>[] = []
     for (const node of [first, second]) {
@@ -346,7 +347,8 @@ export class RelayTraffic {
     for (let at = 0; at < bytes.length; ) {
       const header = readBatchHeader(bytes.subarray(at))
       const stamp = header.baseTimestamp - this.#firstMs
-      const [number, serial] = [stamp % zones.length, Math.floor(stamp / zones.length)]
+      const number = stamp % zones.length
+      const serial = Math.floor(stamp / zones.length)
       const what = `${topic}-${index} has batch ${serial} of zone ${zones[number]} at ${header.baseOffset}`
       if (header.baseOffset !== position.offset)
         this.#ground.broken('wrong offset', `${what}, not at ${position.offset}`)

@@ -5,8 +5,8 @@
 
 import { isUndecided } from '../../../src/base/faults.ts'
 import type { Prng } from '../../../src/base/prng.ts'
+import type { DisklessJournal } from '../../../src/cluster/diskless-journals.ts'
 import { loadIdentity, type NodeIdentity } from '../../../src/cluster/identity.ts'
-import type { Journal } from '../../../src/cluster/journals.ts'
 import type { Metadata } from '../../../src/cluster/metadata.ts'
 import type { Topic } from '../../../src/cluster/state/topics.ts'
 import { compactionSettings } from '../../../src/config/compaction-settings.ts'
@@ -15,9 +15,9 @@ import { MemoryDisk } from '../../../src/io/testing/disk.ts'
 import { FileSystem } from '../../../src/io/testing/file-system.ts'
 import { fairWeather, type SimulatedBucket, type StoreRequest } from '../../../src/io/testing/object-store.ts'
 import {
+  disklessJournalFolder,
   firstRepairNumber,
   isSeal,
-  journalFolder,
   parseJournalKey,
   parsePartitionKey,
   parsePartitionRef,
@@ -35,7 +35,10 @@ const takeoverLimitMs = 60_000
 export function storedTuning(prng: Prng): Partial<NodeTuning> {
   const tiering = {
     ...tieringSettings,
-    ...{ taskIntervalMs: 200, metadataMs: 300, blockCacheBytes: 1 << 20, scrubMs: Number.POSITIVE_INFINITY },
+    taskIntervalMs: 200,
+    metadataMs: 300,
+    blockCacheBytes: 1 << 20,
+    scrubMs: Number.POSITIVE_INFINITY,
     objectBytes: prng.pick([1000, 1 << 20]),
     ackMs: prng.pick([10, 50, 100]),
     journalObjectBytes: prng.pick([200, 8 << 20]),
@@ -57,8 +60,8 @@ const isJournalPut = ({ kind, key }: StoreRequest) => kind === 'put' && parseJou
  * Waits until a writer issues its next journal put, which has then not yet reached the store. Returns that journal, or
  * null on timeout.
  */
-async function nextPut(run: NodesRun): Promise<Journal | null> {
-  let found: Journal | null = null
+async function nextPut(run: NodesRun): Promise<DisklessJournal | null> {
+  let found: DisklessJournal | null = null
   bucketOf(run).intercept = request => {
     const id =
       isJournalPut(request) && !isSeal({ ...request, size: request.bytes }) && parseJournalKey(request.key)?.journal
@@ -80,7 +83,7 @@ async function freezeWriter(run: NodesRun): Promise<void> {
   const bucket = bucketOf(run)
   const journal = await nextPut(run)
   if (journal === null) return
-  const folder = journalFolder(run.clusterId, journal.id)
+  const folder = disklessJournalFolder(run.clusterId, journal.id)
   const woken = Promise.withResolvers<void>()
   const share = prng.pick([0, 0.3, 1, 1])
   bucket.intercept = request => {
@@ -195,7 +198,7 @@ async function replaceDisk(run: NodesRun, nodeId: number): Promise<void> {
   run.kill(nodeId)
   if (isWiped) await run.format(nodeId, 'joins')
   if (isWiped) run.count('disks wiped')
-  await run.until(() => run.metadata?.nodes.get(nodeId as Journal['nodeId'])?.isUp === false, 5000)
+  await run.until(() => run.metadata?.nodes.get(nodeId as DisklessJournal['nodeId'])?.isUp === false, 5000)
   run.start(nodeId)
   await run.until(() => run.machine(nodeId).incarnation?.isServing === true, startLimitMs)
   if (isWiped) await run.mustBeHealthy(nodeId)
@@ -319,7 +322,7 @@ export async function loseAllDisks(run: NodesRun): Promise<void> {
   const disk = new MemoryDisk({ files, prng: prng.fork() })
   const warn = (message: string) => run.broken('loss in a restore', message)
   const io = { store: bucket.connect(), disk, random: prng.fork(), nowMs: run.scheduler.wallMs, warn }
-  const restored = await run.complete(restoreDisk(io, run.clusterId, 1 as Journal['nodeId']), takeoverLimitMs)
+  const restored = await run.complete(restoreDisk(io, run.clusterId, 1 as DisklessJournal['nodeId']), takeoverLimitMs)
   if (run.isBroken) return
   if (restored === null) return run.broken('no start', 'the restore does not end')
   for (const { name, missing } of restored.value.topics) if (missing > 0) warn(`${name} lacks ${missing} records`)
@@ -511,7 +514,9 @@ export const disklessScenarios: readonly NodesScenario[] = [
   {
     name: 'nodes-tiered-table',
     title: 'tiered storage is turned on and off for a compacted topic, under faults of nodes and of the store',
-    ...{ storeShare: 1, isUnhurried: true, hasTable: true },
+    storeShare: 1,
+    isUnhurried: true,
+    hasTable: true,
     run: async run => {
       await run.pass(1000 * run.prng.float())
       await switchTiering(run)

@@ -19,8 +19,13 @@ export const erasure: NodesScenario = {
     compaction: { ...compactionSettings, silentMsMax: 1000, idleMs: 500 },
     tiering: {
       ...tieringSettings,
-      ...{ taskIntervalMs: 200, metadataMs: 300, blockCacheBytes: 1 << 20, scrubMs: Number.POSITIVE_INFINITY },
-      ...{ rollMs: prng.pick([-1, 2000]), sweepAgeMs: withinMs / 4, sweepRoundMs: withinMs / 4 },
+      taskIntervalMs: 200,
+      metadataMs: 300,
+      blockCacheBytes: 1 << 20,
+      scrubMs: Number.POSITIVE_INFINITY,
+      rollMs: prng.pick([-1, 2000]),
+      sweepAgeMs: withinMs / 4,
+      sweepRoundMs: withinMs / 4,
     },
   }),
   run: async run => {

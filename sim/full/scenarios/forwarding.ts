@@ -79,11 +79,11 @@ async function loseResponses(run: NodesRun): Promise<void> {
       .some(({ partitions }) =>
         partitions.some(one => one.leader === engine.nodeId && one.logEndOffset > one.highWatermark),
       )
-  for (let [polls, left] = [1000, 10]; polls > 0 && left > 0; polls--) {
+  for (let polls = 1000, left = 10; polls > 0 && left > 0; polls--) {
     await run.pass(1)
     const leader = run.engines.find(isAppending)?.nodeId
     if (leader === undefined) continue
-    run.links.separate([leader, run.shuffledNodeIds().find(nodeId => nodeId !== leader) as NodeId])
+    run.network.separate([leader, run.shuffledNodeIds().find(nodeId => nodeId !== leader) as NodeId])
     await run.pass(1)
     run.heal()
     await run.pass(100)

@@ -5,7 +5,7 @@
  */
 import { ropeOf } from '../../../src/base/rope.ts'
 import { measureBatches } from '../../../src/broker/records/fetch-read.ts'
-import type { PartitionStore } from '../../../src/engine/api/storage.ts'
+import type { PartitionApi } from '../../../src/engine/api/storage.ts'
 import { apis } from '../../../src/wire/api-keys.ts'
 import { buildBatch } from '../../../src/wire/build-batch.ts'
 import { kafkaErrors } from '../../../src/wire/kafka-errors.ts'
@@ -18,7 +18,7 @@ const topic = 'sparse'
 const partitions = 27
 const waitMs = 600
 
-type Facts = Pick<PartitionStore, 'leader' | 'leaderEpoch' | 'highWatermark' | 'logStartOffset'>
+type Facts = Pick<PartitionApi, 'leader' | 'leaderEpoch' | 'highWatermark' | 'logStartOffset'>
 
 interface Position {
   offset: number
@@ -87,7 +87,10 @@ class Consumer {
     const asked = wanted.map(([partition, { offset }]) => ({ partition, fetchOffset: offset, partitionMaxBytes: 9999 }))
     const forgotten = this.#forgotten.splice(0)
     return {
-      ...{ maxWaitMs: waitMs, minBytes: 1, sessionId: this.#sessionId, sessionEpoch: this.#sessionEpoch },
+      maxWaitMs: waitMs,
+      minBytes: 1,
+      sessionId: this.#sessionId,
+      sessionEpoch: this.#sessionEpoch,
       topics: [{ topic, partitions: asked }],
       forgottenTopicsData: isFull ? [] : [{ topic, partitions: forgotten }],
     }

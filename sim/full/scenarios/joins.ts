@@ -121,11 +121,11 @@ const knows = (from: Machine | undefined, to: Machine | undefined) =>
  */
 function connectByAddress(run: NodesRun): void {
   const peersOf = (nodeId: NodeId) => run.machines.get(nodeId)?.incarnation?.engine?.node.connectedPeers ?? []
-  run.links.finds = (from, to) =>
+  run.network.finds = (from, to) =>
     knows(run.machines.get(from), run.machines.get(to)) ||
     peersOf(from).some(({ nodeId }) => peersOf(nodeId).some(peer => peer.nodeId === to))
   const redial = () => {
-    run.links.meet()
+    run.network.meet()
     run.scheduler.after(redialMs, redial)
   }
   redial()

@@ -6,7 +6,7 @@
 import type { NodeId } from '../../../src/base/ids.ts'
 import { transactionTopicName } from '../../../src/cluster/commands.ts'
 import { partitionFor } from '../../../src/coordinator/state/topic-manager.ts'
-import type { PartitionStore, Storage } from '../../../src/engine/api/storage.ts'
+import type { PartitionApi, Storage } from '../../../src/engine/api/storage.ts'
 import { apis } from '../../../src/wire/api-keys.ts'
 import { coordinatorMoved, type KafkaErrorName, kafkaErrorName, leaderMoved } from '../../../src/wire/kafka-errors.ts'
 import type { ProducerIdentity } from '../../transactions/env.ts'
@@ -154,7 +154,7 @@ class LateRounds {
     }
   }
 
-  get #stateLog(): PartitionStore {
+  get #stateLog(): PartitionApi {
     const partitions = this.#run.engines.flatMap(engine => stateLogAt(engine) ?? [])
     return partitions.reduce((a, b) => (b.leaderEpoch > a.leaderEpoch ? b : a))
   }
@@ -165,7 +165,7 @@ class LateRounds {
     const replicas = [leader, ...run.nodeIds.filter(nodeId => nodeId !== leader)].slice(0, 3) as NodeId[]
     do {
       const engine = run.prng.pick(run.engines)
-      const { topicId, index: partition } = stateLogAt(engine) as PartitionStore
+      const { topicId, index: partition } = stateLogAt(engine) as PartitionApi
       await engine.reassign(topicId, [{ partition, replicas }]).catch(() => {})
       await engine.electLeaders(topicId, [{ partition, leader }]).catch(() => {})
       await run.sleep(200)
@@ -238,7 +238,7 @@ class LateRounds {
   }
 }
 
-function stateLogAt(storage: Storage): PartitionStore | undefined {
+function stateLogAt(storage: Storage): PartitionApi | undefined {
   const partitions = storage.topicByName(transactionTopicName)?.partitions
   return partitions?.[partitionFor(id, partitions.length)]
 }

@@ -6,7 +6,7 @@ import { ropeOf } from '../../../src/base/rope.ts'
 import {
   isDiskless,
   isGivenUp,
-  isInJournal,
+  isInDisklessJournal,
   isUploaded,
   type PartitionId,
   type Segment,
@@ -249,7 +249,9 @@ const storedDrain: NodesScenario = {
     const until = run.sleep(8000)
     bucket.intercept = ({ kind, key }) => (kind === 'put' && key.includes('/p/') ? { until, isAfter: false } : null)
     await writeSegments(run, 'history')
-    const waiting = sealedSegments(run).filter(({ segment }) => isInJournal(segment) && [2, 3].includes(segment.writer))
+    const waiting = sealedSegments(run).filter(
+      ({ segment }) => isInDisklessJournal(segment) && [2, 3].includes(segment.writer),
+    )
     if (waiting.length > 0) run.count('drains that wait for a journal')
     await retire(run, waiting[0]?.segment.writer ?? 2)
     bucket.intercept = null
@@ -360,7 +362,7 @@ async function remove(run: NodesRun, nodeId: number): Promise<void> {
     await run.until(() => isRemoved(run, nodeId), 400)
   }
   mustHaveAllReplicas(run, nodeId)
-  const inJournal = sealedSegments(run).find(({ segment }) => segment.writer === nodeId && isInJournal(segment))
+  const inJournal = sealedSegments(run).find(({ segment }) => segment.writer === nodeId && isInDisklessJournal(segment))
   if (inJournal !== undefined && !run.isBroken)
     run.broken('a removal took a journal', `segment ${inJournal.segment.id} of ${inJournal.name} needs it`)
   await run.pass(200 * run.prng.float())

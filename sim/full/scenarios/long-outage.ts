@@ -20,10 +20,12 @@ export const longOutage: NodesScenario = {
     const bucket = run.bucket as SimulatedBucket
     await run.createTopic('events', partitions, { 'tidelog.flush': 'store' })
     const producer = new ExpiringProducer(run, 'events', partitions, 1)
-    let [isSending, isOver] = [true, false]
+    let isSending = true
+    let isOver = false
     run.spawn(() => producer.run(1, () => isOver))
     for (let index = 0; index < partitions; index++) {
-      const [pauseMs, bytes] = [prng.pick([1000, 6000]), prng.pick([100, 30_000, 30_000])]
+      const pauseMs = prng.pick([1000, 6000])
+      const bytes = prng.pick([100, 30_000, 30_000])
       run.spawn(async own => {
         for (; isSending; await run.sleep(2 * pauseMs * own.float())) producer.send(index, 'x'.repeat(bytes))
       })

@@ -100,7 +100,8 @@ const partitionLost: NodesScenario = {
     const { prng } = run
     const ledger = await beginLedger(run)
     const order = run.shuffledNodeIds()
-    const [lost, survivors] = [order.slice(0, 2), order.slice(2)]
+    const lost = order.slice(0, 2)
+    const survivors = order.slice(2)
     await destroy(run, ledger, lost)
     const had = whatTheyHave(run, survivors)
     for (const nodeId of lost) if (prng.chance(0.3)) await replace(run, nodeId)

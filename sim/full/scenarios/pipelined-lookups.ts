@@ -76,7 +76,8 @@ class PipeliningClient extends KafkaClient {
   }
 
   async sendBurst(): Promise<void> {
-    const [run, prng] = [this.#run, this.#prng]
+    const run = this.#run
+    const prng = this.#prng
     await run.sleep(100 * prng.float())
     const changeShare = prng.pick([0, 0, 0.2, 0.5])
     // A burst for the partition waits long at a partitioned node, so some leave it out and reach more nodes meanwhile.
@@ -139,7 +140,8 @@ class PipeliningClient extends KafkaClient {
   }
 
   async #send(kind: Step['kind'], epoch: number, ask: Ask): Promise<number | null> {
-    const [index, groupId] = [this.#partition, this.#groupId]
+    const index = this.#partition
+    const groupId = this.#groupId
     switch (kind) {
       case 'produce': {
         const batch = buildBatch([{ value: 'x' }], { baseTimestamp: this.#run.scheduler.wallMs })

@@ -419,7 +419,8 @@ async function loseTail(run: NodesRun, ground: QueueContext): Promise<void> {
   const partition = partitionOf(run, jobsTopic)?.partition
   const machine = run.machines.get(partition?.leader ?? -1)
   if (partition === undefined || machine === undefined) return
-  const [known, firstSerial] = [deliveries.length, jobs.length]
+  const known = deliveries.length
+  const firstSerial = jobs.length
   const isNewAndAccepted = ({ job, partition: index, end }: Delivery) =>
     job.serial >= firstSerial && index === partition.index && end?.confirmedMs != null
   machine.slowness = 200

@@ -3,7 +3,7 @@
  * time.
  */
 import type { Prng } from '../../../src/base/prng.ts'
-import type { NodeRole } from '../../../src/cluster/state/record-tables.ts'
+import type { NodeRole } from '../../../src/cluster/state/record-schemas.ts'
 import { cacheFolder, topicsFolder } from '../../../src/log/disk/paths.ts'
 import { corruptReplica } from '../corruption.ts'
 import { anyFault } from '../faults.ts'

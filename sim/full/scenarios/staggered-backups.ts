@@ -29,12 +29,17 @@ export function staggeredBackups(fixed: Partial<StaggeredPlan> = {}): NodesScena
     name: 'nodes-staggered-backups',
     title:
       'four to six nodes are restored from backups with compaction, trims, erasure, moves and transactions between them',
-    ...{ hasOwnClients: true, isUnhurried: true, rollsOften: true, rewritesSoon: true, storeShare: 0.25 },
+    hasOwnClients: true,
+    isUnhurried: true,
+    rollsOften: true,
+    rewritesSoon: true,
+    storeShare: 0.25,
     roles: prng => Array.from({ length: prng.pick([4, 4, 5, 6]) }, () => 'both'),
     tuning: () => ({
       eraseWithinMs,
       compaction: { ...compactionSettings, silentMsMax: 1000, idleMs: 200 },
-      ...{ offsetsRewriteBytesMin: 2000, journalBytes: 4 << 20 },
+      offsetsRewriteBytesMin: 2000,
+      journalBytes: 4 << 20,
     }),
     run: run => backUpAndRestore(run, { ...drawPlan(run), ...fixed }),
   }
@@ -151,7 +156,8 @@ async function checkRestore(workload: Workload, backups: readonly NodeBackup[], 
   const metadata = await workload.must('the listing of the metadata', () => clients.metadata())
   if (metadata === undefined) return
   for (const [key, changes] of history.metadata) {
-    const [found, allowed] = [metadata.get(key) ?? null, allowedValues(changes, metadataDueMs)]
+    const found = metadata.get(key) ?? null
+    const allowed = allowedValues(changes, metadataDueMs)
     if (allowed.includes(found)) run.count('restore: users, ACLs and topics checked')
     else run.broken('old metadata', `${key} is ${found}, and must be one of ${JSON.stringify(allowed)}`)
   }

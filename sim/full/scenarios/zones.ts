@@ -123,7 +123,7 @@ async function loseZone(run: NodesRun): Promise<void> {
 export async function breakConnection(run: NodesRun): Promise<void> {
   for (let left = 5; left > 0; left--) {
     const [one = 1, other = 2] = run.shuffledNodeIds()
-    run.links.separate([one as NodeId, other as NodeId])
+    run.network.separate([one as NodeId, other as NodeId])
     await run.pass(60 * run.prng.float())
     run.heal()
     await run.pass(100)

@@ -18,7 +18,8 @@ const timings: readonly Timing[] = [{ everyMs: periodMs }, { cron: '* * * * * *'
 /** Programs set these at every start. */
 const repeated = ['a', 'b', 'c', 'd']
 /** Each of these is set once, so that no later request can hide its loss. */
-const [kept, removed] = ['kept', 'removed']
+const kept = 'kept'
+const removed = 'removed'
 const recoveryMs = 45_000
 /** How long after its tick a job may be appended while there is no fault. */
 const punctualMs = periodMs
@@ -96,7 +97,8 @@ export class Ticks implements Feature {
         const read = await this.#must('read the jobs', gateway => gateway.read({ topic: ticksTopic, partition, from }))
         if (read?.error !== 'NONE') return
         records.push(...read.records.map(record => ({ ...record, partition })))
-        ;[from, end] = [read.next, read.highWatermark]
+        from = read.next
+        end = read.highWatermark
       }
     }
     for (const [name, ofOne] of Map.groupBy(records, record => headerOf(record, scheduleHeader))) {

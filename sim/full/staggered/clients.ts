@@ -126,7 +126,9 @@ export class BackupClients {
     const { topic, index } = partition
     const send = async () => {
       const response = await this.#client.leader(topic, index, apis.produce, producer?.version === 2 ? 12 : 9, {
-        ...{ transactionalId: producer?.transactionalId ?? null, acks: -1, timeoutMs: 3000 },
+        transactionalId: producer?.transactionalId ?? null,
+        acks: -1,
+        timeoutMs: 3000,
         topicData: [{ name: topic, partitionData: [{ index, records: ropeOf(Buffer.from(bytes)) }] }],
       })
       const { errorCode = -1, baseOffset = -1 } = response.responses[0]?.partitionResponses[0] ?? {}
@@ -171,7 +173,10 @@ export class BackupClients {
       const fetched = response?.responses[0]?.partitions[0]
       if (error !== undefined || fetched === undefined) {
         // Retention may move the earliest offset.
-        if (error === 'OFFSET_OUT_OF_RANGE') [from, shown.length] = [-1, 0]
+        if (error === 'OFFSET_OUT_OF_RANGE') {
+          from = -1
+          shown.length = 0
+        }
         await this.#run.sleep(retryMs)
         continue
       }
@@ -295,7 +300,8 @@ export class BackupClients {
   /** The users, ACLs and topics, with the keys and values of `BackupHistory.metadata`. */
   async metadata(): Promise<Map<string, string>> {
     const list = async (gateway: Gateway) => {
-      const [users, acls] = [await listUsers(gateway), await listAcls(gateway)]
+      const users = await listUsers(gateway)
+      const acls = await listAcls(gateway)
       if (users.error !== 'NONE' || acls.error !== 'NONE') return { error: errorIn([users, acls]) }
       const found = new Map([
         ...users.users.map(({ name }) => [`user ${name}`, name] as const),

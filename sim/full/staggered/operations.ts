@@ -37,7 +37,8 @@ export class Workload {
     const topics = {
       events: {},
       table: {
-        ...{ 'cleanup.policy': 'compact', 'min.cleanable.dirty.ratio': '0' },
+        'cleanup.policy': 'compact',
+        'min.cleanable.dirty.ratio': '0',
         'delete.retention.ms': String(prng.pick([0, 300, 1_000_000])),
         ...(prng.chance(0.3) && { 'max.compaction.lag.ms': '500' }),
       },

@@ -72,7 +72,7 @@ export const storedCompaction: Scenario = {
   },
   run: simulation => {
     const { world } = simulation
-    world.useStore()
+    world.useObservable()
     if (world.bucket !== null) world.bucket.latencyMs = [0.2, 3]
     new TieringOracle(world).watch(20)
     return compaction.run(simulation)
@@ -90,12 +90,12 @@ function groundOf(world: World, topic: string): CompactionOracleDeps {
     broken: (kind, text) => world.broken(kind, text),
     async leader() {
       const process = await world.running()
-      const store = process.node.storage.topicByName(topic)?.partitions[0]
-      if (store === undefined) return null
+      const log = process.node.storage.topicByName(topic)?.partitions[0]
+      if (log === undefined) return null
       return {
-        store,
+        log,
         get version() {
-          return process.node.metadata().partition({ topicId: store.topicId, index: 0 })?.version ?? 0
+          return process.node.metadata().partition({ topicId: log.topicId, index: 0 })?.version ?? 0
         },
         async ask(request) {
           const answer = await world.ask(process, request)

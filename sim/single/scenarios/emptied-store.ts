@@ -15,7 +15,7 @@ export const emptiedStore: Scenario = {
   }),
   run: async simulation => {
     const { world, workload, prng } = simulation
-    const bucket = world.useStore()
+    const bucket = world.useObservable()
     bucket.latencyMs = [0.1, 0.5]
     const oracle = new TieringOracle(world)
     await simulation.startForSure()

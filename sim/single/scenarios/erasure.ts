@@ -17,7 +17,8 @@ export const erasure: Scenario = {
     const journalFileBytes = prng.pick([16_384, 65_536, 1 << 20])
     const tuning = {
       ...drawn,
-      ...{ journalFileBytes, journalFirstFileBytes: prng.pick([4096, journalFileBytes]) },
+      journalFileBytes,
+      journalFirstFileBytes: prng.pick([4096, journalFileBytes]),
       journalBytes: journalFileBytes * prng.pick([4, 6, 12]),
       retentionCheckMs: 200,
       compaction: { ...compactionSettings, idleMs: 200 },
@@ -125,5 +126,5 @@ function stallZeroing(simulation: Simulation): void {
 
 function journalFilesOf({ world }: Simulation) {
   const [topic] = (world.process?.node.storage.topics() ?? []) as readonly OpenTopic[]
-  return topic?.partitions[0]?.log.store.files
+  return topic?.partitions[0]?.log.logManager.files
 }

@@ -26,7 +26,7 @@ export const lostDisk: Scenario = {
 /** `meanwhile` is called when each restore begins. The function that it returns is called once the node runs again. */
 export async function loseDisks(simulation: Simulation, meanwhile: (() => () => Promise<void>) | null): Promise<void> {
   const { world, workload, prng } = simulation
-  world.useStore()
+  world.useObservable()
   const oracle = new TieringOracle(world)
   oracle.watch(20)
   await simulation.startForSure()
@@ -155,11 +155,11 @@ async function contents({ world, workload }: Simulation): Promise<Contents[]> {
   const process = await workload.admitted()
   const found: Contents[] = []
   for (const partition of workload.partitions) {
-    const store = process.node.storage.topicById(partition.topicId)?.partitions[partition.index]
-    if (store === undefined) continue
+    const log = process.node.storage.topicById(partition.topicId)?.partitions[partition.index]
+    if (log === undefined) continue
     const batches: StoredBatch[] = []
-    for (let at: number = store.logStartOffset; at < store.highWatermark; ) {
-      const read = await store.read({ from: at as typeof store.logStartOffset, bytesMax: 100_000, minOne: true })
+    for (let at: number = log.logStartOffset; at < log.highWatermark; ) {
+      const read = await log.read({ from: at as typeof log.logStartOffset, bytesMax: 100_000, minOne: true })
       const hole = read.error === 'CORRUPT_MESSAGE' ? toldHole(process.node.metadata(), partition, at) : null
       if (hole !== null) {
         at = hole
@@ -173,9 +173,9 @@ async function contents({ world, workload }: Simulation): Promise<Contents[]> {
       if (some.length === 0) await world.sleep(50)
       batches.push(...some)
       // Retention may advance the log start offset during the read.
-      at = Math.max(some.at(-1)?.end ?? at, store.logStartOffset)
+      at = Math.max(some.at(-1)?.end ?? at, log.logStartOffset)
     }
-    found.push({ partition, batches, logStart: store.logStartOffset })
+    found.push({ partition, batches, logStart: log.logStartOffset })
   }
   return found
 }

@@ -23,7 +23,7 @@ export const lostMarkers: Scenario = {
     const { world, workload, prng } = simulation
     const all = simulation.transactions
     if (all === null) return
-    world.useStore()
+    world.useObservable()
     await simulation.startForSure()
     workload.acceptClients(true)
     await simulation.populate()

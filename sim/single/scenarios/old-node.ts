@@ -12,7 +12,7 @@ export const oldNode: Scenario = {
   overrides: prng => ({ ...withStore(prng), clientMix: { groups: null } }),
   run: async simulation => {
     const { world, workload, prng } = simulation
-    const bucket = world.useStore()
+    const bucket = world.useObservable()
     const oracle = new TieringOracle(world)
     oracle.watch(20)
     await simulation.startForSure()

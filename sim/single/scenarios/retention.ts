@@ -5,7 +5,8 @@ export const retention: Scenario = {
   name: 'retention',
   title: 'retention.bytes is checked all the time, while large batches wait for a slow disk and crashes lose them.',
   overrides: prng => {
-    const [relaxed, retentionBytes] = [prng.chance(0.3), prng.pick([4000, 20_000])]
+    const relaxed = prng.chance(0.3)
+    const retentionBytes = prng.pick([4000, 20_000])
     const configs = new Map([
       ['segment.bytes', String(prng.pick([6000, 30_000]))],
       ['tidelog.segment.records', '25'],

@@ -13,7 +13,10 @@ export const stored: Scenario = {
   overrides: prng => {
     const tiering = {
       ...tieringSettings,
-      ...{ taskIntervalMs: 50, metadataMs: 100, blockCacheBytes: 1 << 20, sweepAgeMs: 0 },
+      taskIntervalMs: 50,
+      metadataMs: 100,
+      blockCacheBytes: 1 << 20,
+      sweepAgeMs: 0,
       scrubMs: Number.POSITIVE_INFINITY,
       ackMs: prng.pick([1, 20]),
       journalObjectBytes: prng.pick([500, 8 << 20]),
@@ -25,7 +28,7 @@ export const stored: Scenario = {
   },
   run: simulation => {
     const { world, prng } = simulation
-    world.useStore()
+    world.useObservable()
     if (world.bucket !== null) world.bucket.latencyMs = [0.2, 3]
     new TieringOracle(world).watch(20)
     return runCycles(simulation, {
@@ -44,7 +47,8 @@ export const storedGroups: Scenario = {
   name: 'stored-groups',
   title: 'The log of committed offsets is a diskless topic, and rewrites keep it short.',
   overrides: prng => {
-    const [ofStore, ofGroups] = [stored.overrides?.(prng), groups.overrides?.(prng)]
+    const ofStore = stored.overrides?.(prng)
+    const ofGroups = groups.overrides?.(prng)
     return { ...ofGroups, tuning: { ...ofStore?.tuning, ...ofGroups?.tuning } }
   },
 }

@@ -15,7 +15,7 @@ export const tiering: Scenario = {
   overrides: withStore,
   run: async simulation => {
     const { world, prng } = simulation
-    world.useStore()
+    world.useObservable()
     const oracle = new TieringOracle(world)
     oracle.watch(20)
     await runCycles(simulation, {

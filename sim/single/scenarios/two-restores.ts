@@ -61,7 +61,8 @@ export function restoreOnOtherDisk({ world, prng }: Simulation): Promise<Metadat
 }
 
 async function metadataOn(disk: MemoryDisk): Promise<Metadata | null> {
-  const [identity, file] = [await loadIdentity(disk), await loadWhole(disk, 'metadata', metadataFile)]
+  const identity = await loadIdentity(disk)
+  const file = await loadWhole(disk, 'metadata', metadataFile)
   return identity === null || file === null ? null : decodeMetadata(fromFile(file).state)
 }
 

@@ -17,7 +17,9 @@ import { ModelPartition } from './partition.ts'
 import { type Row, rowsIn, textFormat } from './text-format.ts'
 
 export const folder = 'tables/c/t-0/'
-export const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000]
+export const minuteMs = 60_000
+export const hourMs = 3_600_000
+export const dayMs = 86_400_000
 
 export interface WriterProcess {
   readonly writer: TableWriter

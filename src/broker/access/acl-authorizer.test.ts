@@ -12,8 +12,13 @@ async function world(configs: Record<string, string> = {}) {
   const change = async (acl: Partial<Acl>, removes = false) => {
     const { TOPIC } = resourceTypes
     const rule = {
-      ...{ resourceType: TOPIC, patternType: patternTypes.LITERAL, resourceName: 'orders', principal: 'User:a' },
-      ...{ host: '*', operation: operations.READ, permission: permissions.ALLOW },
+      resourceType: TOPIC,
+      patternType: patternTypes.LITERAL,
+      resourceName: 'orders',
+      principal: 'User:a',
+      host: '*',
+      operation: operations.READ,
+      permission: permissions.ALLOW,
       ...acl,
     }
     await made.storage.security.change({

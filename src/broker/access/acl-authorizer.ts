@@ -7,7 +7,7 @@
 
 import { auditTopicName } from '../../cluster/commands.ts'
 import type { AccessSettings } from '../../config/access-settings.ts'
-import type { SecurityStore } from '../../engine/api/security-store.ts'
+import type { SecurityApi } from '../../engine/api/security-api.ts'
 import { type Acl, clusterResource, operations, permissions, resourceTypes } from '../../security/acl.ts'
 import type { AclIndex, AuthorizationRequest } from '../../security/acl-index.ts'
 import { isOwnLetterTopic } from '../../security/own-letter-topics.ts'
@@ -33,33 +33,33 @@ export interface Decision {
 }
 
 export class AclAuthorizer {
-  readonly #store: SecurityStore
+  readonly #security: SecurityApi
   readonly #settings: AccessSettings
 
-  constructor(store: SecurityStore, settings: AccessSettings) {
-    this.#store = store
+  constructor(security: SecurityApi, settings: AccessSettings) {
+    this.#security = security
     this.#settings = settings
   }
 
   /** Whether ACLs are enforced. */
   get isOn(): boolean {
-    return this.#settings.hasAuthorizer || this.#store.state.users.size > 0
+    return this.#settings.hasAuthorizer || this.#security.state.users.size > 0
   }
 
   /** Whether every client may use a resource that has no ACL. */
   get isOpenWithoutAcls(): boolean {
     const { isOpenWithoutRules, isOpenWithJaasFile = false } = this.#settings
-    return isOpenWithoutRules || (isOpenWithJaasFile && this.#store.state.readsJaasFile)
+    return isOpenWithoutRules || (isOpenWithJaasFile && this.#security.state.readsJaasFile)
   }
 
   isSuper(principal: string): boolean {
     if (this.#settings.superUsers.has(principal)) return true
     const user = userOf(principal)
-    return user !== null && this.#store.state.users.get(user)?.isSuper === true
+    return user !== null && this.#security.state.users.get(user)?.isSuper === true
   }
 
   tenantOf(client: Identity): Membership | null {
-    const tenant = this.#store.state.tenants.ofClient(client)
+    const tenant = this.#security.state.tenants.ofClient(client)
     return tenant === undefined ? null : { name: tenant.name, isSuper: this.hasSuperName(client) }
   }
 
@@ -82,7 +82,7 @@ export class AclAuthorizer {
     let stateThen: unknown = null
     let versionThen = -1
     const forgetOld = (principal: string) => {
-      const { state } = this.#store
+      const { state } = this.#security
       const version = state.version + state.acls.version
       const isSameClient = principal === principalThen && names.groups === groupsThen
       if (state === stateThen && version === versionThen && isSameClient && count < rememberedMax) return
@@ -120,7 +120,7 @@ export class AclAuthorizer {
           resourceType: typeNumbers[rule.resource],
         }
         const isInReach = (acl: Acl) => tenant === null || prefixOf(acl.resourceType, acl.resourceName) === tenant.name
-        return this.#store.state.acls.allowsAny(question, isInReach)
+        return this.#security.state.acls.allowsAny(question, isInReach)
       },
       tenantOf: principal => this.tenantOf(clientOf(principal)),
     }
@@ -136,10 +136,10 @@ export class AclAuthorizer {
   }
 
   /** Decides an authorization request and returns the reason. A preview of an ACL change passes its own `acls`. */
-  explain(question: AuthorizationRequest, acls: AclIndex = this.#store.state.acls): Decision {
+  explain(question: AuthorizationRequest, acls: AclIndex = this.#security.state.acls): Decision {
     const { resourceType, resourceName, operation } = question
     if (!this.isOn) return { isAllowed: true, by: 'not-enforced' }
-    const tenant = this.#store.state.tenants.ofClient(question)
+    const tenant = this.#security.state.tenants.ofClient(question)
     if (tenant !== undefined && prefixOf(resourceType, resourceName) !== tenant.name) {
       // Producers are idempotent by default, and a tenant's super user cannot grant anything on the cluster.
       const isAllowed = resourceType === resourceTypes.CLUSTER && operation === operations.IDEMPOTENT_WRITE

@@ -9,8 +9,12 @@ import { type Access, type AccessRule, accessRules, authorizedOperations } from 
 
 const acl = { resourceType: 2, resourceName: 'a', principal: 'User:a', host: '*', operation: 3, permissionType: 3 }
 const aclFilter = {
-  ...{ resourceTypeFilter: 1, resourceNameFilter: null, principalFilter: null, hostFilter: null },
-  ...{ operation: 1, permissionType: 1 },
+  resourceTypeFilter: 1,
+  resourceNameFilter: null,
+  principalFilter: null,
+  hostFilter: null,
+  operation: 1,
+  permissionType: 1,
 }
 
 const transaction = { transactionalId: 'x', producerId: 0, producerEpoch: 0 }

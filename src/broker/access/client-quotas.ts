@@ -5,7 +5,7 @@
  */
 
 import type { QuotaSettings } from '../../config/access-settings.ts'
-import type { SecurityStore } from '../../engine/api/security-store.ts'
+import type { SecurityApi } from '../../engine/api/security-api.ts'
 import type { Clock } from '../../io/clock.ts'
 import { type Identity, userOf } from '../../security/principal.ts'
 import { type QuotaEntity, type QuotaKey, quotaKeyOfAddresses, textOfEntity } from '../../security/quota.ts'
@@ -55,7 +55,7 @@ const quietMsMax = 30_000
 
 export class ClientQuotas {
   readonly tenants: TenantTraffic
-  readonly #store: SecurityStore
+  readonly #security: SecurityApi
   readonly #clock: Clock
   readonly #settings: QuotaSettings
   readonly #meters = new Map<string, Meter>()
@@ -68,16 +68,16 @@ export class ClientQuotas {
   #versionThen = -1
   #stateThen: unknown = null
 
-  constructor(store: SecurityStore, clock: Clock, settings: QuotaSettings) {
-    this.#store = store
+  constructor(security: SecurityApi, clock: Clock, settings: QuotaSettings) {
+    this.#security = security
     this.#clock = clock
     this.#settings = settings
-    this.tenants = new TenantTraffic(store, clock)
+    this.tenants = new TenantTraffic(security, clock)
   }
 
   /** Whether any quota or tenant exists. Without one, usage is not counted. */
   get isOn(): boolean {
-    const { quotas, tenants } = this.#store.state
+    const { quotas, tenants } = this.#security.state
     return quotas.size > 0 || tenants.byName.size > 0
   }
 
@@ -145,7 +145,7 @@ export class ClientQuotas {
   }
 
   #limitOf(quota: QuotaKey, client: Client): Limit | null {
-    const { state } = this.#store
+    const { state } = this.#security
     if (state.quotas.size === 0) return null
     if (this.#stateThen !== state || this.#versionThen !== state.version || this.#limits.size >= rememberedMax) {
       this.#limits.clear()
@@ -163,7 +163,7 @@ export class ClientQuotas {
   #find(quota: QuotaKey, client: Client): Limit | null {
     const candidates = quota === quotaKeyOfAddresses ? addressesOf(client.clientId) : candidatesOfNames(client)
     for (const { entity, counts } of candidates) {
-      const value = this.#store.state.quotas.get(textOfEntity(entity))?.limits.get(quota)
+      const value = this.#security.state.quotas.get(textOfEntity(entity))?.limits.get(quota)
       if (value === undefined) continue
       // The quota is a percentage of event loop time; convert it to ms per second.
       const perSecond = quota === 'request_percentage' ? value * 10 : value

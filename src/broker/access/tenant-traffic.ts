@@ -1,5 +1,5 @@
 /** Counts the bytes and connections of each tenant's clients at this node, over all protocols, and limits them. */
-import type { SecurityStore } from '../../engine/api/security-store.ts'
+import type { SecurityApi } from '../../engine/api/security-api.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Identity } from '../../security/principal.ts'
 import type { QuotaKey } from '../../security/quota.ts'
@@ -35,20 +35,20 @@ const rates: Partial<Record<QuotaKey, 'produceRate' | 'consumeRate'>> = {
 }
 
 export class TenantTraffic {
-  readonly #store: SecurityStore
+  readonly #security: SecurityApi
   readonly #clock: Clock
   readonly #byTenant = new Map<string, Traffic>()
   /** Null once the connection has changed to a user without a tenant. */
   readonly #counted = new WeakMap<OpenConnection, Traffic | null>()
   #followed = noTenants
 
-  constructor(store: SecurityStore, clock: Clock) {
-    this.#store = store
+  constructor(security: SecurityApi, clock: Clock) {
+    this.#security = security
     this.#clock = clock
   }
 
   of({ name }: Tenant): Traffic {
-    const { byName } = this.#store.state.tenants
+    const { byName } = this.#security.state.tenants
     if (byName !== this.#followed) {
       for (const known of this.#byTenant.keys()) if (!byName.has(known)) this.#byTenant.delete(known)
       this.#followed = byName
@@ -60,9 +60,11 @@ export class TenantTraffic {
 
   charge(quota: QuotaKey, client: Identity, bytes: number): void {
     const rate = rates[quota]
-    const tenant = rate && this.#store.state.tenants.ofClient(client)
+    const tenant = rate && this.#security.state.tenants.ofClient(client)
     if (rate === undefined || tenant === undefined) return
-    const [flow, perSecond, nowMs] = [this.of(tenant)[rate], tenant.limits[rate], this.#clock.monotonicMs()]
+    const flow = this.of(tenant)[rate]
+    const perSecond = tenant.limits[rate]
+    const nowMs = this.#clock.monotonicMs()
     flow.bytes += bytes
     flow.recent.note(bytes, nowMs)
     if (perSecond !== undefined) flow.bucket.note(bytes, nowMs, perSecond)
@@ -70,7 +72,7 @@ export class TenantTraffic {
 
   owedMs(quota: QuotaKey, client: Identity): number {
     const rate = rates[quota]
-    const tenant = rate && this.#store.state.tenants.ofClient(client)
+    const tenant = rate && this.#security.state.tenants.ofClient(client)
     if (rate === undefined || tenant?.limits[rate] === undefined) return 0
     return this.of(tenant)[rate].bucket.excessMs(tenant.limits[rate], this.#clock.monotonicMs())
   }
@@ -80,7 +82,7 @@ export class TenantTraffic {
    * request: a connection counts once, and the text protocol and HTTP can change users on it.
    */
   admit(client: Identity, connection: OpenConnection): string | null {
-    const tenant = this.#store.state.tenants.ofClient(client)
+    const tenant = this.#security.state.tenants.ofClient(client)
     const traffic = tenant === undefined ? null : this.of(tenant)
     const before = this.#counted.get(connection)
     if (traffic === (before ?? null)) return null

@@ -28,11 +28,9 @@ function indexOf(acls: readonly Acl[]): AclIndex {
 
 test('an indexed ACL search returns the same ACLs as a full scan, in the same order', async () => {
   const prng = new Prng(1)
-  const [names, principals, hosts] = [
-    ['*', 'a', 'ab', 'abc', 'b'],
-    ['User:a', 'User:b', 'User:*'],
-    ['*', '192.0.2.1'],
-  ]
+  const names = ['*', 'a', 'ab', 'abc', 'b']
+  const principals = ['User:a', 'User:b', 'User:*']
+  const hosts = ['*', '192.0.2.1']
   const acls = Array.from({ length: 200 }, () => ({
     ...plain,
     patternType: prng.pick([3, 4]),

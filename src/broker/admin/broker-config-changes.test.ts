@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { parseBrokerConfigs } from '../../config/configs.ts'
-import { dynamicConfigTable } from '../../config/dynamic-config-table.ts'
+import { dynamicConfigsByName } from '../../config/dynamic-config-list.ts'
 import { MemoryDisk } from '../../io/testing/disk.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { alterConfigs, describeConfigs } from '../testing/config-client.ts'
@@ -38,7 +38,8 @@ describe('dynamic broker configs of one node', () => {
     const retention =
       '2:log.retention.ms=6000000 3:log.retention.ms=5000000 4:log.retention.hours=100 5:log.retention.hours=168'
     const size = '3:message.max.bytes=7000 4:message.max.bytes=5000 5:message.max.bytes=1048588'
-    const [topic, broker] = [await describeConfigs(node, { topic: 't' }), await describeConfigs(node, 1)]
+    const topic = await describeConfigs(node, { topic: 't' })
+    const broker = await describeConfigs(node, 1)
     assert.equal(topic['retention.ms'], `6000000 from 2: ${retention}`)
     assert.equal(topic['max.message.bytes'], `4500 from 1: 1:max.message.bytes=4500 ${size}`)
     assert.equal(broker['log.retention.ms'], `6000000 from 2: ${retention}`)
@@ -110,7 +111,7 @@ describe('dynamic broker configs of one node', () => {
     let advised = 0
     for (const [name, shown] of Object.entries(await describeConfigs(kafka, 1))) {
       const value = shown.slice(0, shown.indexOf(' from '))
-      if (dynamicConfigTable.has(name)) continue
+      if (dynamicConfigsByName.has(name)) continue
       const refusal = await alterConfigs(kafka, 1, { [name]: value }).then(() => assert.fail(name), String)
       if (!refusal.includes('--set')) continue
       advised++

@@ -4,10 +4,11 @@
  */
 
 import { clusterWide, type StoredBrokerConfigs, withScope } from '../../cluster/broker-configs.ts'
-import { brokerDefinition, conflictIn } from '../../config/configs.ts'
-import { dynamicConfigTable } from '../../config/dynamic-config-table.ts'
+import { brokerDefinition } from '../../config/config-definitions.ts'
+import { conflictIn } from '../../config/configs.ts'
+import { dynamicConfigsByName } from '../../config/dynamic-config-list.ts'
 import { whyNotDynamic, withDynamic } from '../../config/dynamic-configs.ts'
-import { dynamicConfigsOf } from '../../engine/api/broker-config-store.ts'
+import { dynamicConfigsOf } from '../../engine/api/broker-config-api.ts'
 import type { RequestContext } from '../request/context.ts'
 import { areEqual, type ConfigRefusal, type ConfigRules, type Configs, invalid } from './config-resources.ts'
 
@@ -28,14 +29,14 @@ export async function changeBrokerConfigs(
   context: RequestContext,
 ): Promise<ConfigRefusal | null> {
   const { storage } = context.deps
-  const store = storage.brokerConfigs
+  const brokerConfigs = storage.brokerConfigs
   const scope = change.isClusterWide ? clusterWide : storage.nodeId
   const deadlineMs = context.deadlineMs
   for (let attempt = 0; attempt < attemptsMax && context.deps.clock.monotonicMs() < deadlineMs; attempt++) {
     // Catch up with the metadata first. Otherwise a lagging node could be asked to delete a config that it has not seen
     // yet, and would report success without deleting it.
     if (!(await storage.catchUp())) continue
-    const { stored } = store
+    const { stored } = brokerConfigs
     const before = stored.scopes.get(scope) ?? new Map<string, string>()
     const after = change.apply(before, rulesOf(change, context))
     if ('error' in after) return after
@@ -43,7 +44,7 @@ export async function changeBrokerConfigs(
     if (areEqual(before, after)) return null
     const refusal = newConflict(stored, withScope(stored, scope, after), context)
     if (refusal !== null || change.validateOnly) return refusal
-    const outcome = await store.change(scope, stored.version, after)
+    const outcome = await brokerConfigs.change(scope, stored.version, after)
     if (outcome.ok) {
       change.onChanged(before, after)
       return null
@@ -59,7 +60,7 @@ export async function changeBrokerConfigs(
 function rulesOf({ isClusterWide }: BrokerChange, { deps: { configs } }: RequestContext): ConfigRules {
   return {
     check: (name, value) => whyNotDynamic(name, value, isClusterWide ? 'cluster' : 'node'),
-    typeOf: name => dynamicConfigTable.get(name)?.type,
+    typeOf: name => dynamicConfigsByName.get(name)?.type,
     inherited: name =>
       (isClusterWide ? undefined : configs.dynamic.cluster.get(name)) ??
       configs.given.get(name) ??
@@ -85,9 +86,11 @@ function newConflict(
       .flatMap(({ name, configs }) => (configs.size > 0 ? [{ what: `topic ${name}`, configs }] : [])),
   ]
   for (const { nodeId } of deps.storage.nodes()) {
-    const [was, will] = [dynamicConfigsOf(before, nodeId), dynamicConfigsOf(after, nodeId)]
+    const was = dynamicConfigsOf(before, nodeId)
+    const will = dynamicConfigsOf(after, nodeId)
     if (was.node === will.node && was.cluster === will.cluster) continue
-    const [old, changed] = [withDynamic(deps.configs, was), withDynamic(deps.configs, will)]
+    const old = withDynamic(deps.configs, was)
+    const changed = withDynamic(deps.configs, will)
     for (const { what, configs } of subjects) {
       const conflict = conflictIn(changed, configs)
       if (conflict !== null && conflictIn(old, configs) === null)

@@ -7,14 +7,8 @@
  */
 
 import { auditTopicName } from '../../cluster/commands.ts'
-import {
-  type BrokerConfigs,
-  checkTopicConfigs,
-  conflictIn,
-  defaultOf,
-  topicDefinition,
-  topicSettings,
-} from '../../config/configs.ts'
+import { topicDefinition } from '../../config/config-definitions.ts'
+import { type BrokerConfigs, checkTopicConfigs, conflictIn, defaultOf, topicSettings } from '../../config/configs.ts'
 import { groupConfigConflict, groupConfigProblem, groupDefinition } from '../../config/group-configs.ts'
 import { notStoredText } from '../../config/tiering-rules.ts'
 import { isLinkConfig, keepingLink } from '../../config/topic-link.ts'

@@ -3,7 +3,7 @@
  */
 
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
-import type { ConfigType } from '../../config/topic-config-table.ts'
+import type { ConfigType } from '../../config/topic-config-list.ts'
 import { topicNameProblem } from '../../config/topic-names.ts'
 import type { Topic } from '../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'

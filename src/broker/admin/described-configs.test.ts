@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { brokerConfigTable } from '../../config/broker-config-table.ts'
+import { brokerConfigList } from '../../config/broker-config-list.ts'
 import { brokerConfigs } from '../../config/configs.ts'
-import { dynamicConfigTable } from '../../config/dynamic-config-table.ts'
-import { topicConfigTable } from '../../config/topic-config-table.ts'
+import { dynamicConfigsByName } from '../../config/dynamic-config-list.ts'
+import { topicConfigList } from '../../config/topic-config-list.ts'
 import { configSources, describeBrokerConfigs, describeTopicConfigs } from './described-configs.ts'
 
 const { topic, broker, default: byDefault } = configSources
@@ -14,7 +14,7 @@ function topicConfig(name: string, set: Record<string, string> = {}, overrides: 
     { configs: new Map(Object.entries(overrides)), replicationFactor: 1 },
     1,
   )
-  assert.equal(described.length, topicConfigTable.length)
+  assert.equal(described.length, topicConfigList.length)
   return described.find(config => config.name === name)!
 }
 
@@ -76,10 +76,10 @@ test("config types use Kafka's type codes", () => {
 test('a broker describes all broker configs and topic defaults, and marks all but the dynamic ones read-only', () => {
   const described = describeBrokerConfigs(brokerConfigs(), new Map())
   const names = described.map(({ name }) => name)
-  for (const { name } of brokerConfigTable) assert.ok(names.includes(name), name)
-  for (const { synonyms } of topicConfigTable) for (const { name } of synonyms) assert.ok(names.includes(name), name)
+  for (const { name } of brokerConfigList) assert.ok(names.includes(name), name)
+  for (const { synonyms } of topicConfigList) for (const { name } of synonyms) assert.ok(names.includes(name), name)
   assert.deepEqual(names, names.toSorted())
-  assert.ok(described.every(({ name, readOnly }) => readOnly !== dynamicConfigTable.has(name)))
+  assert.ok(described.every(({ name, readOnly }) => readOnly !== dynamicConfigsByName.has(name)))
   assert.equal(brokerConfig('broker.rack').value, null)
 })
 

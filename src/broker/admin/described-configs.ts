@@ -4,9 +4,11 @@
  */
 
 import { linkStateConfig } from '../../cluster/commands.ts'
-import { type BrokerConfigs, brokerDefinitionList, fixedBy } from '../../config/configs.ts'
-import { dynamicConfigTable } from '../../config/dynamic-config-table.ts'
-import { groupConfigTable } from '../../config/group-config-table.ts'
+import { brokerDefinitionList } from '../../config/config-definitions.ts'
+import { fixedBy } from '../../config/config-values.ts'
+import type { BrokerConfigs } from '../../config/configs.ts'
+import { dynamicConfigsByName } from '../../config/dynamic-config-list.ts'
+import { groupConfigList } from '../../config/group-config-list.ts'
 import { effectiveValue } from '../../config/group-configs.ts'
 import { kafkaOnlyBrokerConfigs } from '../../config/kafka-only-broker-configs.ts'
 import { defaultMinInsync, minInsyncConfig } from '../../config/min-insync.ts'
@@ -14,8 +16,8 @@ import {
   type ConfigDefinition,
   type ConfigType,
   type Synonym,
-  topicConfigTable,
-} from '../../config/topic-config-table.ts'
+  topicConfigList,
+} from '../../config/topic-config-list.ts'
 import type { TopicSpec } from '../../engine/api/storage.ts'
 
 /** Kafka's codes for the source of a config value. */
@@ -60,7 +62,7 @@ export function describeTopicConfigs(
 ): DescribedConfig[] {
   const minInsync = String(defaultMinInsync(replicationFactor, nodes))
   const layers = layersOf(broker)
-  return topicConfigTable.map((row): DescribedConfig => {
+  return topicConfigList.map((row): DescribedConfig => {
     const { value, source } = broker.topicDefaults.get(row.name)!
     // The default of `min.insync.replicas` depends on the topic.
     const isMinInsync = row.name === minInsyncConfig
@@ -94,7 +96,7 @@ export function describeBrokerConfigs(broker: BrokerConfigs, facts: ReadonlyMap<
     const { name } = known
     const layer = layers.find(({ configs }) => configs.has(name))
     if (layer === undefined && kafkaOnly.has(name)) return []
-    const dynamic = dynamicConfigTable.get(name)
+    const dynamic = dynamicConfigsByName.get(name)
     const row = layer?.source === configSources.broker && kafkaOnly.has(name) ? known : (dynamic ?? known)
     return [
       {
@@ -111,7 +113,7 @@ export function describeBrokerConfigs(broker: BrokerConfigs, facts: ReadonlyMap<
 
 /** Describes only the configs that are set cluster-wide, sorted by name. */
 export function describeClusterConfigs({ dynamic }: BrokerConfigs): DescribedConfig[] {
-  return [...dynamicConfigTable.values()].flatMap(row => {
+  return [...dynamicConfigsByName.values()].flatMap(row => {
     const value = dynamic.cluster.get(row.name)
     if (value === undefined) return []
     const own = { name: row.name, value, source: configSources.dynamicDefault }
@@ -125,7 +127,7 @@ export function describeGroupConfigs(
   overrides: ReadonlyMap<string, string>,
 ): DescribedConfig<number>[] {
   const layers = layersOf(broker)
-  return groupConfigTable.map(row => {
+  return groupConfigList.map(row => {
     const { name, synonym } = row
     const value = effectiveValue(broker, overrides, row)
     const synonyms = [
@@ -164,7 +166,7 @@ const kafkaOnly: ReadonlySet<string> = new Set(kafkaOnlyBrokerConfigs.map(({ nam
  * `log.retention.minutes` and then `log.retention.hours`.
  */
 const coarserUnits: ReadonlyMap<string, readonly Defaulted[]> = new Map(
-  topicConfigTable.flatMap(({ synonyms }: { readonly synonyms: readonly Synonym[] }) =>
+  topicConfigList.flatMap(({ synonyms }: { readonly synonyms: readonly Synonym[] }) =>
     synonyms.map(({ name }, index) => [name, synonyms.slice(index)] as const),
   ),
 )

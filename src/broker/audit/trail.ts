@@ -33,7 +33,8 @@ export class AuditTrail {
   record({ event: action, ...given }: AuditEvent, actor: Actor, outcome: AuditOutcome = 'success'): void {
     const charsMax = isRepeated(action) ? repeatedCharsMax : changeCharsMax
     const { listener, address } = actor
-    const [principal, details] = [shortened(actor.principal, charsMax), shortened(given, charsMax)]
+    const principal = shortened(actor.principal, charsMax)
+    const details = shortened(given, charsMax)
     const clientId = shortened(actor.clientId, clientIdCharsMax)
     const occurrence = { action, outcome, principal, listener, address, clientId, details }
     if (!isRepeated(action) || !this.#isCounting) this.#write(occurrence, 1)

@@ -14,8 +14,13 @@ const rule = {
   permissionType: 3,
 }
 const anyRule = {
-  ...{ resourceTypeFilter: 1, resourceNameFilter: null, patternTypeFilter: 1, principalFilter: null },
-  ...{ hostFilter: null, operation: 1, permissionType: 1 },
+  resourceTypeFilter: 1,
+  resourceNameFilter: null,
+  patternTypeFilter: 1,
+  principalFilter: null,
+  hostFilter: null,
+  operation: 1,
+  permissionType: 1,
 }
 
 async function world() {

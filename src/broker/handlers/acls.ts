@@ -62,7 +62,8 @@ export const createAcls = handler({
     if ('errorCode' in managed) return { results: creations.map(() => managed) }
     const asked = creations.map(({ resourcePatternType: patternType, permissionType: permission, ...rest }) => {
       const acl = { ...rest, patternType, permission }
-      const [invalid, foreign] = [aclProblem(acl) ?? newHostProblem(acl.host), managed.whyNotAcl(acl)]
+      const invalid = aclProblem(acl) ?? newHostProblem(acl.host)
+      const foreign = managed.whyNotAcl(acl)
       if (invalid !== null) return { acl, problem: refused('INVALID_REQUEST', invalid) }
       if (foreign !== null) auditDenial(context, accessRules.createAcls, clusterResource)
       return { acl, problem: foreign === null ? null : refused(accessRules.createAcls.refusal, foreign) }

@@ -6,7 +6,11 @@ import { versionsOf } from '../../wire/messages/schema.ts'
 import type { AccessRule } from '../access/api-permissions.ts'
 import { apart, errorIn, settle, type TestBroker, testBroker } from '../testing/test-broker.ts'
 
-const [topic, broker, logger, metrics, group] = [2, 4, 8, 16, 32] as const
+const topic = 2
+const broker = 4
+const logger = 8
+const metrics = 16
+const group = 32
 const operations = { set: 0, delete: 1, append: 2, subtract: 3 } as const
 
 type Value = string | null

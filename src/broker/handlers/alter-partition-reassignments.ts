@@ -9,7 +9,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import { byTopic } from '../../engine/api/by-topic.ts'
 import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
-import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Storage, Topic } from '../../engine/api/storage.ts'
 import { within } from '../../io/waits.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -114,7 +114,7 @@ function outcomeAtOnce(
 }
 
 /** Returns the replicas that remain once the current reassignment completes. */
-function wantedReplicas({ replicas, move }: PartitionStore): readonly number[] {
+function wantedReplicas({ replicas, move }: PartitionApi): readonly number[] {
   return replicas.filter(id => move?.removing.includes(id) !== true)
 }
 

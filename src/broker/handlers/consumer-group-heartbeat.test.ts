@@ -125,7 +125,8 @@ describe('consumer group members', () => {
 
   test('are removed if they do not revoke partitions in time, or if their session times out', async () => {
     const broker = await scene()
-    const [a, b] = [await joined(broker, 'a'), await joined(broker, 'b')]
+    const a = await joined(broker, 'a')
+    const b = await joined(broker, 'b')
     await send(broker, { memberId: 'a', memberEpoch: a.epoch })
     await broker.clock.run(10_200)
     assert.deepEqual([await a.beat(), await settle(b)], ['UNKNOWN_MEMBER_ID', [[0, 1, 2, 3]]])
@@ -135,7 +136,8 @@ describe('consumer group members', () => {
 
   test('may heartbeat with their previous epoch only if they claim no partitions of other members', async () => {
     const broker = await scene()
-    const [a, b] = [await joined(broker, 'a'), await joined(broker, 'b')]
+    const a = await joined(broker, 'a')
+    const b = await joined(broker, 'b')
     await settle(a, b)
     assert.equal(await a.beat({ memberEpoch: 2, topicPartitions: b.assigned }), 'FENCED_MEMBER_EPOCH')
     assert.equal(await a.beat({ memberEpoch: 4 }), 'FENCED_MEMBER_EPOCH')
@@ -145,7 +147,8 @@ describe('consumer group members', () => {
 
   test('a static member that restarts keeps its partitions without a rebalance, also in a full group', async () => {
     const broker = await scene({ 'group.consumer.max.size': '2' })
-    const [a, b] = [await joined(broker, 'a', { instanceId: 'i' }), await joined(broker, 'b')]
+    const a = await joined(broker, 'a', { instanceId: 'i' })
+    const b = await joined(broker, 'b')
     const before = await settle(a, b)
     assert.equal(await new Member(broker, 'c').beat(), 'GROUP_MAX_SIZE_REACHED')
     const next = new Member(broker, 'a2', { instanceId: 'i' })
@@ -157,7 +160,8 @@ describe('consumer group members', () => {
 
   test('can be removed by an operator, either by instance id with LeaveGroup or all at once', async () => {
     const broker = await scene()
-    const [a, b] = [await joined(broker, 'a', { instanceId: 'i' }), await joined(broker, 'b')]
+    const a = await joined(broker, 'a', { instanceId: 'i' })
+    const b = await joined(broker, 'b')
     const members = ['i', 'other'].map(groupInstanceId => ({ memberId: '', groupInstanceId }))
     const left = await answerTo(broker, broker.ask(apis.leaveGroup, 5, { groupId: 'g', members }))
     assert.deepEqual(left.members.map(errorIn), ['NONE', 'UNKNOWN_MEMBER_ID'])
@@ -171,7 +175,8 @@ describe('consumer group members', () => {
     await setGroupConfigs({ storage: broker.storage, configs: brokerConfigs(quick) }, 'g', {
       'consumer.heartbeat.interval.ms': 7000,
     })
-    const [a, b] = [await joined(broker, 'a'), await joined(broker, 'b', { serverAssignor: 'range' })]
+    const a = await joined(broker, 'a')
+    const b = await joined(broker, 'b', { serverAssignor: 'range' })
     assert.deepEqual(await settle(a, b), [
       [0, 1],
       [2, 3],
@@ -255,7 +260,8 @@ describe('ConsumerGroupHeartbeat', () => {
 describe('consumer group offsets', () => {
   test('can be committed with an older member epoch only for partitions owned since that epoch', async () => {
     const broker = await scene()
-    const [a, b] = [await joined(broker, 'a', { serverAssignor: 'range' }), await joined(broker, 'b')]
+    const a = await joined(broker, 'a', { serverAssignor: 'range' })
+    const b = await joined(broker, 'b')
     const old = a.committer
     await settle(a, b)
     assert.deepEqual(await commit(broker, [1, 1], old), ['NONE', 'NONE'])

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { noTopicId } from '../../base/ids.ts'
-import { topicConfigTable } from '../../config/topic-config-table.ts'
+import { topicConfigList } from '../../config/topic-config-list.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { Draft } from '../../wire/messages/schema.ts'
 import { versionsOf } from '../../wire/messages/schema.ts'
@@ -78,7 +78,7 @@ test('the response of CreateTopics v5 lists every topic config with its source',
   const broker = await testBroker({ 'log.retention.hours': '1' })
   const [answer] = await create(broker, [topic('t', { configs: [{ name: 'segment.bytes', value: '1048576' }] })], 5)
   const configs = new Map(answer?.configs?.map(({ name, value, configSource }) => [name, [value, configSource]]))
-  assert.equal(configs.size, topicConfigTable.length)
+  assert.equal(configs.size, topicConfigList.length)
   assert.deepEqual(configs.get('segment.bytes'), ['1048576', 1])
   assert.deepEqual(configs.get('retention.ms'), ['3600000', 4])
   assert.deepEqual(configs.get('cleanup.policy'), ['delete', 5])

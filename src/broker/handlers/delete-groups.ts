@@ -32,7 +32,7 @@ async function deleteGroup(groupId: string, context: RequestContext): Promise<Ka
   const { principal, deps } = context
   const rule = accessRules.deleteGroups
   if (!deps.access.check(principal, rule, groupId)) return rule.refusal
-  const { error, offsets = 0 } = await deps.queueStore.deleteGroup(groupId)
+  const { error, offsets = 0 } = await deps.queueStorage.deleteGroup(groupId)
   auditResult(context, { event: 'group deleted', group: groupId, offsets }, error)
   return error
 }

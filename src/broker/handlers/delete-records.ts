@@ -6,7 +6,7 @@
 
 import { noTopicId, type Offset, offset } from '../../base/ids.ts'
 import { byTopic } from '../../engine/api/by-topic.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import { within } from '../../io/waits.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -80,7 +80,7 @@ export function whyNotTrimmed({ internal, settings }: Topic): KafkaErrorName | n
 
 async function deleteBefore(
   topic: string,
-  partition: PartitionStore,
+  partition: PartitionApi,
   asked: number,
   timeoutMs: number,
   context: RequestContext,
@@ -95,7 +95,7 @@ async function deleteBefore(
   return outcome.error === 'NONE' ? deleted(index, outcome.logStartOffset) : refused(index, outcome.error)
 }
 
-async function cut(topic: string, partition: PartitionStore, before: Offset, context: RequestContext) {
+async function cut(topic: string, partition: PartitionApi, before: Offset, context: RequestContext) {
   const { index, logStartOffset: former } = partition
   const outcome = await partition.deleteRecords(before)
   const records = outcome.logStartOffset - former

@@ -1,15 +1,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { brokerConfigNames } from '../../config/configs.ts'
+import { brokerConfigNames } from '../../config/config-definitions.ts'
 import { kafkaOnlyBrokerConfigs } from '../../config/kafka-only-broker-configs.ts'
-import { topicConfigTable } from '../../config/topic-config-table.ts'
+import { topicConfigList } from '../../config/topic-config-list.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { versionsOf } from '../../wire/messages/schema.ts'
 import type { AccessRule } from '../access/api-permissions.ts'
 import { errorIn, type TestBroker, testBroker } from '../testing/test-broker.ts'
 
 const api = apis.describeConfigs
-const [topic, broker, logger, metrics, group] = [2, 4, 8, 16, 32]
+const topic = 2
+const broker = 4
+const logger = 8
+const metrics = 16
+const group = 32
 
 interface Asked {
   readonly resourceType: number
@@ -37,7 +41,7 @@ for (const version of versionsOf(api.request)) {
     const described = await describeOne(kafka, { resourceType: topic!, resourceName: 't' }, version, asked)
     assert.deepEqual(
       [...described.keys()],
-      topicConfigTable.map(({ name }) => name),
+      topicConfigList.map(({ name }) => name),
     )
     const { value, configSource, readOnly, isSensitive, synonyms } = described.get('segment.bytes')!
     assert.deepEqual([value, configSource, readOnly, isSensitive], ['1048576', 1, false, false])
@@ -109,7 +113,7 @@ test('DescribeConfigs returns only the requested configs, or all of them for an 
     'cleanup.policy',
     'retention.ms',
   ])
-  assert.equal((await named([])).length, topicConfigTable.length)
+  assert.equal((await named([])).length, topicConfigList.length)
 })
 
 test('a broker shows the release of Kafka that it serves in the config from which Kafbat UI reads it', async () => {

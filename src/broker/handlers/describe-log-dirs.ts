@@ -6,7 +6,7 @@
  */
 
 import { byTopic } from '../../engine/api/by-topic.ts'
-import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Storage, Topic } from '../../engine/api/storage.ts'
 import { mapInTurns } from '../../io/turns.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -73,10 +73,10 @@ async function topicsOf(
 }
 
 /** A node reports only the partitions of which it is a replica. */
-function isIn({ nodeId }: Storage): (partition: PartitionStore) => boolean {
+function isIn({ nodeId }: Storage): (partition: PartitionApi) => boolean {
   return ({ replicas }) => replicas.includes(nodeId)
 }
 
-function sizeOf({ index, storedBytes }: PartitionStore): TopicResponse['partitions'][number] {
+function sizeOf({ index, storedBytes }: PartitionApi): TopicResponse['partitions'][number] {
   return { partitionIndex: index, partitionSize: storedBytes, offsetLag: 0, isFutureKey: false }
 }

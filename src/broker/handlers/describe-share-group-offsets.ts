@@ -6,7 +6,7 @@
 import { noTopicId, type TopicId } from '../../base/ids.ts'
 import { isRefused } from '../../coordinator/groups/model/membership.ts'
 import { type ShareGroup, shareKind } from '../../coordinator/groups/share/share-group.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../../wire/messages/list-offsets.ts'
@@ -23,7 +23,7 @@ type AskedGroup = DescribeShareGroupOffsetsRequest['groups'][number]
 type AskedTopic = NonNullable<AskedGroup['topics']>[number]
 type DescribedGroup = DescribeShareGroupOffsetsResponse['groups'][number]
 type DescribedTopic = DescribedGroup['topics'][number]
-type Ends = ReadonlyMap<PartitionStore, number>
+type Ends = ReadonlyMap<PartitionApi, number>
 
 const leaderWaitMs = 2_000
 
@@ -113,7 +113,7 @@ async function endsOf(topics: readonly AskedTopic[], { storage, forwarder }: Bro
     const topic = storage.topicByName(topicName)
     return partitions.flatMap(index => topic?.partitions[index] ?? [])
   })
-  const ends = new Map<PartitionStore, number>()
+  const ends = new Map<PartitionApi, number>()
   const lookups = Array.from(
     Map.groupBy(new Set(asked), ({ leader }) => leader),
     async ([leader, led]) => {

@@ -39,7 +39,8 @@ export const describeTopicPartitions = handler({
     const names = all ? context.deps.storage.topics().map(({ name }) => name) : topics.map(({ name }) => name)
     const from = cursor?.topicName ?? ''
     const ahead = [...new Set(names)].filter(name => name >= from).sort()
-    const [{ access }, rule] = [context.deps, accessRules.describeTopicPartitions]
+    const { access } = context.deps
+    const rule = accessRules.describeTopicPartitions
     const page = pageOf(
       ahead.filter(name => permits(access, context.principal, rule, name)),
       request,

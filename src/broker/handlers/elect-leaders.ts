@@ -7,7 +7,7 @@
 
 import { byTopic } from '../../engine/api/by-topic.ts'
 import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
-import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Storage, Topic } from '../../engine/api/storage.ts'
 import { within } from '../../io/waits.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -89,7 +89,7 @@ async function elect(
  * lead but does not.
  */
 function outcomeAtOnce(
-  partition: PartitionStore | undefined,
+  partition: PartitionApi | undefined,
   electionType: number,
   storage: Storage,
 ): ChangeOutcome | null {

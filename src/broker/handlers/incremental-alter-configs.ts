@@ -3,7 +3,7 @@
  * of the resource are kept. If a list config has no override, append and subtract start from its inherited value.
  */
 
-import { listItems } from '../../config/configs.ts'
+import { listItems } from '../../config/config-values.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type {
   IncrementalAlterConfigsRequest,

@@ -10,7 +10,7 @@
 import { forEachConcurrently, Slots } from '../../base/concurrently.ts'
 import { isWorthARetry } from '../../base/faults.ts'
 import { type LeaderEpoch, noTopicId, type Offset } from '../../base/ids.ts'
-import type { FoundRecord, PartitionStore } from '../../engine/api/storage.ts'
+import type { FoundRecord, PartitionApi } from '../../engine/api/storage.ts'
 import { Turns } from '../../io/turns.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -107,7 +107,7 @@ function* lookupsOf(
 }
 
 async function list(
-  partition: PartitionStore,
+  partition: PartitionApi,
   { timestamp }: AskedPartition,
   isCommitted: boolean,
   { version, connection }: RequestContext,
@@ -166,17 +166,17 @@ function at(offset: number, leaderEpoch: LeaderEpoch | -1): Listed {
   return { error: 'NONE', offset, timestamp: -1, leaderEpoch }
 }
 
-function inEpoch(partition: PartitionStore, offset: Offset): Listed {
+function inEpoch(partition: PartitionApi, offset: Offset): Listed {
   return at(offset, partition.epochOf(offset))
 }
 
-function lastStored(partition: PartitionStore): Listed {
+function lastStored(partition: PartitionApi): Listed {
   const end = partition.tiers?.storedEnd ?? null
   return end === null || end <= partition.logStartOffset ? nothing : inEpoch(partition, (end - 1) as Offset)
 }
 
 /** Returns the earliest offset pending upload. If everything is uploaded, that is the next offset to be written. */
-function firstNotStored(partition: PartitionStore): Listed {
+function firstNotStored(partition: PartitionApi): Listed {
   const { tiers, logStartOffset } = partition
   return tiers === null ? nothing : inEpoch(partition, Math.max(tiers.storedEnd ?? 0, logStartOffset) as Offset)
 }

@@ -4,7 +4,7 @@
  */
 
 import { byTopic } from '../../engine/api/by-topic.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import { mapInTurns } from '../../io/turns.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -57,7 +57,7 @@ async function moving(
   return (await mapInTurns(clock, topics, describe, itemsOfTopic)).filter(({ partitions }) => partitions.length > 0)
 }
 
-function moveOf(partition: PartitionStore): PartitionResponse[] {
+function moveOf(partition: PartitionApi): PartitionResponse[] {
   const { index: partitionIndex, move } = partition
   if (move === null) return []
   const { replicas } = partition

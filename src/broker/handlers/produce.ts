@@ -16,7 +16,7 @@ import type { TopicId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import type { Rope } from '../../base/rope.ts'
 import { auditTopicName } from '../../cluster/commands.ts'
-import type { Acks, AppendOutcome, Batch, PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { Acks, AppendOutcome, Batch, PartitionApi, Topic } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -196,7 +196,7 @@ function acksFor({ acks }: ProduceRequest, { settings }: Topic): Acks {
 
 function appendIfAuthorized(
   topic: Topic,
-  partition: PartitionStore,
+  partition: PartitionApi,
   batch: Batch,
   request: ProduceRequest,
   context: RequestContext,

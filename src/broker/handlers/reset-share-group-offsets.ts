@@ -83,14 +83,14 @@ export const deleteShareGroupOffsets = handler({
 
 /** Applies the resets and notifies the partition leaders. Returns the number of partitions that changed. */
 async function reset(
-  { deps: { queueStore } }: RequestContext,
+  { deps: { queueStorage } }: RequestContext,
   groupId: string,
   creates: boolean,
   resetsOf: (group: ShareGroup) => readonly QueueReset[],
 ): Promise<number | Refused> {
-  const outcome = await queueStore.local.reset(groupId, creates, resetsOf)
+  const outcome = await queueStorage.local.reset(groupId, creates, resetsOf)
   if (isRefused(outcome)) return outcome
-  await queueStore.tellLeaders(groupId, outcome.fenced)
+  await queueStorage.tellLeaders(groupId, outcome.fenced)
   return outcome.fenced.length
 }
 

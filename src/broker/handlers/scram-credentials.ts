@@ -179,7 +179,8 @@ async function refuseFirstUser(deps: RequestContext['deps'], user: string): Prom
 
 function eventOf(user: string, before: User | undefined, removals: Mechanisms, upsertions: Mechanisms): AuditEvent {
   const namesOf = (all: Mechanisms) => all.flatMap(({ mechanism }) => mechanismsByNumber.get(mechanism) ?? [])
-  const [set, removed] = [namesOf(upsertions), namesOf(removals)]
+  const set = namesOf(upsertions)
+  const removed = namesOf(removals)
   if (before === undefined) return { event: 'user created', user, set, removed }
   const isGone = set.length === 0 && removed.length === infosOf(before).length
   return { event: isGone ? 'user deleted' : 'user changed', user, set, removed }

@@ -12,7 +12,10 @@ import { type Asker, clientOf, errorIn } from '../testing/test-broker.ts'
 type Range = [first: number, last: number, ...types: number[]]
 type Fields = Partial<ShareFetchRequest>
 
-const [accept, release, reject, renew] = [1, 2, 3, 4] as const
+const accept = 1
+const release = 2
+const reject = 3
+const renew = 4
 const renewing = { isRenewAck: true, maxWaitMs: 0, minBytes: 0, maxBytes: 0, maxRecords: 0 }
 const unknownId = 'ab'.repeat(16) as TopicId
 
@@ -138,7 +141,8 @@ describe('ShareFetch', () => {
 
   test('waits until a record is produced or another member releases one', async () => {
     await using world = await start()
-    const [ada, bob] = [new Consumer(world, 'ada'), new Consumer(world, 'bob')]
+    const ada = new Consumer(world, 'ada')
+    const bob = new Consumer(world, 'bob')
     const first = ada.send({ 0: [] }, { maxWaitMs: 5000 })
     await world.clock.run(100)
     const second = bob.send({ 0: [] }, { maxWaitMs: 5000 })
@@ -225,7 +229,8 @@ describe('share sessions', () => {
   for (const end of ['ShareFetch', 'ShareAcknowledge', 'connection']) {
     test(`release their records without backoff when ended by their ${end}`, async () => {
       await using world = await start({ group: { 'tidelog.share.retry.backoff.ms': '60000' } })
-      const [ada, bob] = [new Consumer(world, 'ada'), new Consumer(world, 'bob')]
+      const ada = new Consumer(world, 'ada')
+      const bob = new Consumer(world, 'bob')
       await world.add(numbered(2))
       await ada.fetch({ 0: [] })
       const first: Record<number, Range[]> = { 0: [[0, 0, accept]] }
@@ -253,7 +258,8 @@ describe('share sessions', () => {
 
   test("keep a member's record locks when it reconnects, even after the old connection closes", async () => {
     await using world = await start()
-    const [before, after] = [new Consumer(world, 'ada'), new Consumer(world, 'ada')]
+    const before = new Consumer(world, 'ada')
+    const after = new Consumer(world, 'ada')
     await world.add(['job'])
     await before.fetch({ 0: [] })
     const waiting = before.send({}, { maxWaitMs: 20_000 })
@@ -267,7 +273,8 @@ describe('share sessions', () => {
 
   test('are refused, and none is evicted, once group.share.max.share.sessions is reached', async () => {
     await using world = await start({ set: { 'group.share.max.share.sessions': '1' } })
-    const [ada, bob] = [new Consumer(world, 'ada'), new Consumer(world, 'bob')]
+    const ada = new Consumer(world, 'ada')
+    const bob = new Consumer(world, 'bob')
     await ada.fetch({ 0: [] })
     const refused = bob.send({ 0: [] }, { maxWaitMs: 500 })
     const wait = watched(refused)
@@ -283,7 +290,8 @@ describe('share sessions', () => {
 describe('ShareFetch and ShareAcknowledge', () => {
   test("apply none of a partition's acknowledgements if one of them is invalid", async () => {
     await using world = await start({ partitions: 2 })
-    const [ada, bob] = [new Consumer(world, 'ada'), new Consumer(world, 'bob')]
+    const ada = new Consumer(world, 'ada')
+    const bob = new Consumer(world, 'bob')
     for (const partition of [0, 1]) await world.add(numbered(4), partition)
     await ada.fetch({ 0: [], 1: [] })
     await bob.fetch({ 0: [] })

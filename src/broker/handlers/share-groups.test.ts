@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { FencedQueue } from '../../coordinator/groups/share/queue-store.ts'
+import type { FencedQueue } from '../../coordinator/groups/share/queue-storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { Access } from '../access/api-permissions.ts'
 import { passing, ScriptedBrokers } from '../testing/scripted-brokers.ts'
@@ -10,7 +10,7 @@ import { batchOf, errorIn, type TestClient, testBroker } from '../testing/test-b
 async function scene(access?: Access) {
   const node = await testBroker({ 'offsets.topic.num.partitions': '1' }, access)
   const { id: topicId } = await node.storage.add('jobs', 2)
-  return { node, topicId, first: { topicId, partition: 0 }, store: node.broker.queueStore }
+  return { node, topicId, first: { topicId, partition: 0 }, queueStorage: node.broker.queueStorage }
 }
 
 const produce = (client: TestClient, index: number, count: number) =>
@@ -95,9 +95,9 @@ describe('share group members', () => {
   })
 
   test('keep their epochs across a broker restart, and are removed when their heartbeats stop', async () => {
-    const { node, first, store } = await scene()
+    const { node, first, queueStorage } = await scene()
     const { memberEpoch } = await shareHeartbeat(node, { rackId: 'r1' })
-    await (await own(store, first)).write({ frontier: 3 })
+    await (await own(queueStorage, first)).write({ frontier: 3 })
     const before = await described(node)
 
     const next = await restart(node)
@@ -152,20 +152,20 @@ describe('a group id', () => {
   })
 
   test('that has committed consumer offsets cannot be used for a share group', async () => {
-    const { node, store, first } = await scene()
+    const { node, queueStorage, first } = await scene()
     assert.equal(await commit(node), 'NONE')
     assert.equal(errorIn(await shareHeartbeat(node)), 'GROUP_ID_NOT_FOUND')
     assert.equal(errorIn(await described(node)), 'GROUP_ID_NOT_FOUND')
     assert.equal(await alter(node, 0, 0), 'GROUP_ID_NOT_FOUND')
     assert.equal(await deleteOffsets(node), 'GROUP_ID_NOT_FOUND')
-    assert.equal((await store.load('g', { ...first, leaderEpoch: 0, start: null })).error, 'GROUP_ID_NOT_FOUND')
+    assert.equal((await queueStorage.load('g', { ...first, leaderEpoch: 0, start: null })).error, 'GROUP_ID_NOT_FOUND')
   })
 })
 
 describe('share group administration', () => {
   test('ListGroups hides the internal group that tracks retried dead letters', async () => {
-    const { node, store, first } = await scene()
-    for (const groupId of ['g', '__retry.g']) await own(store, first, { groupId })
+    const { node, queueStorage, first } = await scene()
+    for (const groupId of ['g', '__retry.g']) await own(queueStorage, first, { groupId })
     const { groups } = await node.ask(apis.listGroups, 5, { statesFilter: [], typesFilter: [] })
     assert.deepEqual(
       groups.map(({ groupId }) => groupId),
@@ -174,9 +174,9 @@ describe('share group administration', () => {
   })
 
   test('the lag counts unfinished records, and a partition that was never consumed has offset -1', async () => {
-    const { node, store, first } = await scene()
+    const { node, queueStorage, first } = await scene()
     await produce(node, 0, 10)
-    await (await own(store, first)).write({
+    await (await own(queueStorage, first)).write({
       frontier: 6,
       finished: [
         { from: 0, to: 2 },
@@ -193,9 +193,9 @@ describe('share group administration', () => {
   })
 
   test('offsets can be reset or deleted only in an empty group, which fences writes of the old state', async () => {
-    const { node, store, first } = await scene()
+    const { node, queueStorage, first } = await scene()
     const fenced: FencedQueue[] = []
-    store.onFenced((_groupId, queues) => fenced.push(...queues))
+    queueStorage.onFenced((_groupId, queues) => fenced.push(...queues))
     await produce(node, 0, 10)
     await shareHeartbeat(node)
     assert.deepEqual(
@@ -210,7 +210,7 @@ describe('share group administration', () => {
       [() => deleteOffsets(node), []],
       [() => deleteGroup(node), []],
     ] as const) {
-      const owner = await own(store, first)
+      const owner = await own(queueStorage, first)
       assert.ok(owner.ownerEpoch >= (fenced.at(-1)?.ownerEpoch ?? 0))
       assert.equal(await owner.write({ frontier: 9 }), 'NONE')
       assert.equal(await change(), 'NONE')
@@ -220,7 +220,7 @@ describe('share group administration', () => {
     }
     const next = await restart(node)
     assert.equal(errorIn(await described(next)), 'GROUP_ID_NOT_FOUND')
-    assert.ok((await own(next.broker.queueStore, first)).ownerEpoch >= fenced.at(-1)!.ownerEpoch)
+    assert.ok((await own(next.broker.queueStorage, first)).ownerEpoch >= fenced.at(-1)!.ownerEpoch)
   })
 
   test('an offset reset creates a missing group, but refuses unknown partitions and invalid offsets', async () => {
@@ -238,16 +238,17 @@ describe('share group administration', () => {
 
   test('lag queries and offset resets reach a partition leader on another node than the coordinator', async () => {
     const nodes = await ScriptedBrokers.open(2, { 'offsets.topic.num.partitions': '1' })
-    const [coordinator, leader] = [nodes.node(1), nodes.node(2)]
+    const coordinator = nodes.node(1)
+    const leader = nodes.node(2)
     await coordinator.storage.createTopic({ name: 'jobs', partitions: 2, replicationFactor: 2, configs: new Map() })
     const id = { topicId: leader.storage.topicByName('jobs')!.id, partition: 1 }
     await produce(leader, 1, 5)
-    await passing(nodes, own(leader.broker.queueStore, id, { start: 1 }))
+    await passing(nodes, own(leader.broker.queueStorage, id, { start: 1 }))
     assert.deepEqual(await offsets(coordinator), ['jobs-0 -1 -1', 'jobs-1 1 4'])
     assert.equal(await offsets(leader), 'NOT_COORDINATOR')
 
     const fenced: number[] = []
-    leader.broker.queueStore.onFenced((_groupId, queues) => fenced.push(...queues.map(({ partition }) => partition)))
+    leader.broker.queueStorage.onFenced((_groupId, queues) => fenced.push(...queues.map(({ partition }) => partition)))
     assert.equal(await alter(coordinator, 1, 3), 'NONE')
     assert.deepEqual(fenced, [1])
     nodes.kill(2)
@@ -258,13 +259,14 @@ describe('share group administration', () => {
 
 test('each share group API needs the same ACLs as in Kafka', async () => {
   let denied = ''
-  const { node, store, first } = await scene({
+  const { node, queueStorage, first } = await scene({
     check: (_principal, { resource, operation }) => denied !== `${resource} ${operation}`,
   })
-  await own(store, first)
+  await own(queueStorage, first)
   const join = async () => errorIn(await shareHeartbeat(node))
   const describeGroup = async () => errorIn(await described(node))
-  const [group, topic] = ['GROUP_AUTHORIZATION_FAILED', 'TOPIC_AUTHORIZATION_FAILED']
+  const group = 'GROUP_AUTHORIZATION_FAILED'
+  const topic = 'TOPIC_AUTHORIZATION_FAILED'
   for (const [without, ask, expected] of [
     ['group READ', () => alter(node, 0, 1), group],
     ['topic READ', () => alter(node, 0, 1), topic],

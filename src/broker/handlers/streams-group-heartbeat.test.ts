@@ -143,7 +143,8 @@ test('the first member of a streams group gets epoch 2, as in Kafka, even if a s
 
 test('members that join a streams group within the initial rebalance delay share the first assignment', async () => {
   const broker = await scene({ 'group.streams.initial.rebalance.delay.ms': '3000' })
-  const [a, b] = [new Member(broker, 'a'), new Member(broker, 'b')]
+  const a = new Member(broker, 'a')
+  const b = new Member(broker, 'b')
   await a.beat()
   await broker.clock.run(1000)
   const delayed = await b.beat()
@@ -349,10 +350,12 @@ test('a static Streams member is refused by a classic group', async () => {
 
 test('a static Streams member keeps its tasks when both the member and the broker restart', async () => {
   const broker = await scene()
-  const [a, b] = [new Member(broker, 'a'), new Member(broker, 'b')]
+  const a = new Member(broker, 'a')
+  const b = new Member(broker, 'b')
   await a.beat({ instanceId: 'i' })
   await settled(a, b)
-  const [tasks, { groupEpoch }] = [a.active, await describe(broker)]
+  const tasks = a.active
+  const { groupEpoch } = await describe(broker)
   assert.equal(errorIn(await send(broker, { ...joining, instanceId: 'i' })), 'UNRELEASED_INSTANCE_ID')
   await a.beat({ memberEpoch: -2, instanceId: 'i' })
   const again = await restarted(broker)
@@ -365,7 +368,9 @@ test('a static Streams member keeps its tasks when both the member and the broke
 
 test('a static Streams member that moves to another process gets no task that this process already has', async () => {
   const broker = await scene({ 'group.streams.num.standby.replicas': '1' })
-  const [a, b, next] = [new Member(broker, 'a'), new Member(broker, 'b'), new Member(broker, 'next')]
+  const a = new Member(broker, 'a')
+  const b = new Member(broker, 'b')
+  const next = new Member(broker, 'next')
   await a.beat({ instanceId: 'i' })
   await settled(a, b)
   const ofB = [...b.active, ...named(b.tasks.standbyTasks)]

@@ -10,8 +10,13 @@ import { errorIn, testBroker } from '../testing/test-broker.ts'
 const throttleTimeMs = 0
 const acl = { resourceType: 2, resourceName: 't', principal: 'User:a', host: '*', operation: 3, permissionType: 3 }
 const anyAcl = {
-  ...{ resourceTypeFilter: 1, resourceNameFilter: null, patternTypeFilter: 1, principalFilter: null },
-  ...{ hostFilter: null, operation: 1, permissionType: 1 },
+  resourceTypeFilter: 1,
+  resourceNameFilter: null,
+  patternTypeFilter: 1,
+  principalFilter: null,
+  hostFilter: null,
+  operation: 1,
+  permissionType: 1,
 }
 
 test("ACL requests without an authorizer are refused with Kafka's error messages", async () => {
@@ -19,7 +24,9 @@ test("ACL requests without an authorizer are refused with Kafka's error messages
   for (const version of [1, 2, 3]) {
     const errorMessage = 'No Authorizer is configured.'
     assert.deepEqual(await ask(apis.describeAcls, version, anyAcl), {
-      ...{ throttleTimeMs, errorCode: 54, errorMessage: 'No Authorizer is configured on the broker' },
+      throttleTimeMs,
+      errorCode: 54,
+      errorMessage: 'No Authorizer is configured on the broker',
       resources: [],
     })
     assert.deepEqual(await ask(apis.createAcls, version, { creations: [acl, acl] }), {
@@ -61,8 +68,10 @@ test('ListTransactions without transactions is empty, and reports unknown state 
   for (const version of [0, 1, 2]) {
     const request = { stateFilters: ['Ongoing', 'ongoing', 'Nonsense', 'Dead'], producerIdFilters: [5] }
     assert.deepEqual(await ask(apis.listTransactions, version, request), {
-      ...{ throttleTimeMs, errorCode: 0 },
-      ...{ unknownStateFilters: ['ongoing', 'Nonsense'], transactionStates: [] },
+      throttleTimeMs,
+      errorCode: 0,
+      unknownStateFilters: ['ongoing', 'Nonsense'],
+      transactionStates: [],
     })
   }
 })

@@ -10,7 +10,7 @@ import type { Command } from '../../cluster/commands.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { UnreadableRange } from '../../cluster/redundancy.ts'
 import type { CorruptSegment, LostObjects } from '../../engine/api/services.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import { isLostRange } from '../../engine/health/missing-replicas.ts'
 import { failureOf } from '../../wire/internal/peer-api.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -27,7 +27,7 @@ const proposalsMax = 64
 
 interface Lost {
   readonly topic: string
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   readonly range: Pick<UnreadableRange, 'base' | 'end' | 'bytes' | 'segments'>
   readonly isCorrupt: boolean
   isGivenUp: boolean
@@ -75,7 +75,7 @@ export const giveUpHandler = internalHandler(
 
 /** Lists the segments whose objects are lost, and gives them up if the loss is accepted. `why` is the first failure. */
 async function lostInStore(
-  partitions: readonly PartitionStore[],
+  partitions: readonly PartitionApi[],
   { acceptsLoss, isStopped }: { readonly acceptsLoss: boolean; readonly isStopped: boolean },
   context: RequestContext,
 ) {

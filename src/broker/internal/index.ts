@@ -16,7 +16,7 @@ import { sweepHandler } from './sweep-store.ts'
 import { fatesHandler, outcomesHandler } from './transaction-outcomes.ts'
 import { uploadOrderHandler } from './upload-orders.ts'
 
-export const coreHandlers = ({ storage, transactions, queueStore, forwarder }: BrokerDeps): Handler[] => [
+export const coreHandlers = ({ storage, transactions, queueStorage, forwarder }: BrokerDeps): Handler[] => [
   giveUpHandler,
   changeNodeHandler,
   listNodesHandler,
@@ -28,7 +28,7 @@ export const coreHandlers = ({ storage, transactions, queueStore, forwarder }: B
   inventoryHandler(storage.restore),
   outcomesHandler(transactions),
   fatesHandler(transactions),
-  ...queueStateHandlers(queueStore),
+  ...queueStateHandlers(queueStorage),
   ...replicaReadHandlers(storage),
   ...stagingHandlers(storage),
   ...repairHandlers(storage.integrity),

@@ -1,7 +1,7 @@
 /** Handles the internal requests between partition leaders and the coordinators of share groups. */
 import type { Offset } from '../../base/ids.ts'
 import { isRefused, type Refused, refusal } from '../../coordinator/groups/model/membership.ts'
-import { starters } from '../../coordinator/groups/share/queue-store.ts'
+import { starters } from '../../coordinator/groups/share/queue-storage.ts'
 import {
   claimQueueApi,
   fenceQueuesApi,
@@ -9,13 +9,13 @@ import {
   summarizeQueuesApi,
   writeQueuesApi,
 } from '../../coordinator/groups/share/routing/queue-messages.ts'
-import type { RoutedQueueStore } from '../../coordinator/groups/share/routing/routed-queue-store.ts'
+import type { RoutedQueueStorage } from '../../coordinator/groups/share/routing/routed-queue-storage.ts'
 import type { QueueStateChunk } from '../../coordinator/groups/share/stored-queues.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { type Handler, internalHandler } from '../request/handler.ts'
 
-export function queueStateHandlers(store: RoutedQueueStore): Handler[] {
-  const { local } = store
+export function queueStateHandlers(queueStorage: RoutedQueueStorage): Handler[] {
+  const { local } = queueStorage
   return [
     internalHandler(
       claimQueueApi,
@@ -49,7 +49,7 @@ export function queueStateHandlers(store: RoutedQueueStore): Handler[] {
       retriable,
     ),
     internalHandler(fenceQueuesApi, ({ groupId, queues }) => {
-      store.fenced(groupId, queues)
+      queueStorage.fenced(groupId, queues)
       return { errorCode: kafkaErrors.NONE }
     }),
   ]

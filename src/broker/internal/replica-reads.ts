@@ -29,11 +29,11 @@ export function replicaReadHandlers(storage: Storage): readonly Handler[] {
     internalHandler(
       findApi,
       async ({ topicId, index, within, timestampMs }) => {
-        const store = partitionOf({ topicId, index })
-        if (store === undefined) return notFound('UNKNOWN_TOPIC_OR_PARTITION')
+        const log = partitionOf({ topicId, index })
+        if (log === undefined) return notFound('UNKNOWN_TOPIC_OR_PARTITION')
         const at = within as Offset
         try {
-          const found = await (timestampMs < 0 ? store.findMaxTimestamp(at) : store.findByTime(timestampMs, at))
+          const found = await (timestampMs < 0 ? log.findMaxTimestamp(at) : log.findByTime(timestampMs, at))
           return { errorCode: kafkaErrors.NONE, ...(found ?? nowhere) }
         } catch (error) {
           if (isWorthARetry(error)) return notFound('KAFKA_STORAGE_ERROR')

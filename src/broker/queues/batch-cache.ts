@@ -8,7 +8,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -80,8 +80,8 @@ const stopsMax = 32
 export class BatchCache {
   readonly #clock: Clock
   readonly #compute: Compute
-  readonly #uncommitted = new WeakMap<PartitionStore, EpochEntries>()
-  readonly #committed = new WeakMap<PartitionStore, EpochEntries>()
+  readonly #uncommitted = new WeakMap<PartitionApi, EpochEntries>()
+  readonly #committed = new WeakMap<PartitionApi, EpochEntries>()
   readonly #reads: CachePool = { entries: new Set(), bytes: 0, bytesMax: readBytesMax }
   readonly #slices: CachePool = { entries: new Set(), bytes: 0, bytesMax: sliceBytesMax }
 
@@ -90,7 +90,7 @@ export class BatchCache {
     this.#compute = compute
   }
 
-  find(partition: PartitionStore, isCommitted: boolean, offset: number): BatchRange | null {
+  find(partition: PartitionApi, isCommitted: boolean, offset: number): BatchRange | null {
     const entries = this.#entriesOf(partition, isCommitted)
     const entry = entries[firstWhere(entries, ({ to }) => to > offset)]
     return entry !== undefined && entry.from <= offset ? entry : null
@@ -98,7 +98,7 @@ export class BatchCache {
 
   /** Reads and caches a range that includes `offset`, which must be readable at that isolation level. */
   async read(
-    partition: PartitionStore,
+    partition: PartitionApi,
     isCommitted: boolean,
     offset: number,
     bytesWanted: number,
@@ -238,7 +238,7 @@ export class BatchCache {
     for (let one = siblings[index]; one?.stops === null && one.from < end; one = siblings[index]) this.evict(one)
   }
 
-  #entriesOf(partition: PartitionStore, isCommitted: boolean): CacheEntry[] {
+  #entriesOf(partition: PartitionApi, isCommitted: boolean): CacheEntry[] {
     const all = isCommitted ? this.#committed : this.#uncommitted
     const known = all.get(partition)
     if (known?.leaderEpoch === partition.leaderEpoch) return known.entries

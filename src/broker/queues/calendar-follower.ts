@@ -52,7 +52,8 @@ export class QueueCalendarFollower implements CalendarFollower {
   /** Only a loaded queue knows its due times, and has taken over the locks of a former leader. */
   prepare(): Promise<void> {
     for (const queue of this.#deps.queues()) {
-      const [seen, progress] = [this.#seen.get(queue), progressOf(queue)]
+      const seen = this.#seen.get(queue)
+      const progress = progressOf(queue)
       // A job that the test still holds is not waited for again.
       this.#seen.set(queue, { ...unseen, progress, held: seen?.progress === progress ? seen.held : 0 })
     }

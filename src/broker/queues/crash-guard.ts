@@ -3,14 +3,14 @@
  * job would stay at its first attempt. After an unclean stop, the jobs that may have been running are therefore counted
  * ahead: their delivery count is durable before they are delivered. Jobs added since the start are not.
  */
-import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { PartitionApi, Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
 import type { AcquireRequest } from '../../queues/types.ts'
 
 interface GuardedQueue {
   readonly core: SharePartitionQueue
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
 }
 
 /** A job that was running is ready at once, and so among the first to be delivered. */
@@ -23,7 +23,7 @@ const turnKeptMs = 500
 export class CrashGuard {
   readonly #clock: Clock
   /** The partitions' end offsets at the start. */
-  readonly #ends = new WeakMap<PartitionStore, number>()
+  readonly #ends = new WeakMap<PartitionApi, number>()
   readonly #deliveries = new WeakMap<GuardedQueue, { count: number; takeMax: number }>()
   /** The queues that may have locks which were counted ahead. */
   readonly #running = new Set<GuardedQueue>()

@@ -5,7 +5,7 @@
  * the configs of deleted queues.
  */
 
-import type { QueueId } from '../../coordinator/groups/share/queue-store.ts'
+import type { QueueId } from '../../coordinator/groups/share/queue-storage.ts'
 import type { ShareQueueCoordinator } from '../../coordinator/groups/share/routing/coordinated-queues.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'

@@ -47,7 +47,7 @@ test("a dead letter has Kafka's error headers, and includes the original record 
       `delivery.count=${count}`,
       `message=${message}`,
     ].map(text => `__dlq.errors.${text}`)
-  const { queues } = await world.until(world.broker().queueStore.summaries(groupId))
+  const { queues } = await world.until(world.broker().queueStorage.summaries(groupId))
   const origin = `tidelog-origin=${world.partition(3).topicId}:0:${queues.find(({ partition }) => partition === 3)?.ownerEpoch}`
   assert.deepEqual(
     (await letters(world, 1)).map(({ key, value, headers }) => [
@@ -235,7 +235,7 @@ test('retrying dead letters skips the jobs that the group has accepted since it 
   await world.add(['a'])
   await world.acknowledge(await world.take(), 'reject')
   await letters(world)
-  await world.until(world.broker().queueStore.deleteGroup(groupId))
+  await world.until(world.broker().queueStorage.deleteGroup(groupId))
   await world.configure(group)
   await world.acknowledge(await world.take())
   assert.deepEqual(await world.until(world.queues().retry(groupId)), { error: 'NONE', retried: 0, skipped: 1 })

@@ -11,11 +11,11 @@
 import { canWait } from '../../base/faults.ts'
 import type { DeadLetterConfig, ShareGroupConfig } from '../../config/group-configs.ts'
 import { ownLetterTopicConfigs, queueMark } from '../../config/queue-defaults.ts'
-import type { StoredSummary } from '../../coordinator/groups/share/queue-store.ts'
+import type { StoredSummary } from '../../coordinator/groups/share/queue-storage.ts'
 import { endOfFormerEpoch } from '../../engine/api/epoch-end.ts'
 import { newFeature } from '../../engine/api/features.ts'
 import type { Done } from '../../engine/api/refusals.ts'
-import type { AppendOutcome, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import type { AppendOutcome, PartitionApi, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
 import { isRestartedSince } from '../../queues/restarts.ts'
@@ -31,7 +31,7 @@ export interface DeadLetterDeps {
   readonly storage: Storage
   readonly clock: Clock
   /** Appends at the partition's leader, which may be another node. */
-  append(topic: Topic, partition: PartitionStore, records: readonly RecordDraft[]): Promise<AppendOutcome>
+  append(topic: Topic, partition: PartitionApi, records: readonly RecordDraft[]): Promise<AppendOutcome>
   createTopic(name: string, configs: Readonly<Record<string, string>>, partitions?: number): Promise<Done>
   report(what: string): void
   fail(error: unknown): void
@@ -39,7 +39,7 @@ export interface DeadLetterDeps {
 
 interface Source {
   readonly groupId: string
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   readonly leaderEpoch: number
   readonly ownerEpoch: number
   readonly core: SharePartitionQueue
@@ -169,7 +169,7 @@ export class DeadLetterWriter {
       offsets.push(letter.offset)
     }
     if (drafts.length === 0 || this.#source.isRetired) return tooLarge
-    const targetPartition = target.partitions[partition.index % target.partitions.length] as PartitionStore
+    const targetPartition = target.partitions[partition.index % target.partitions.length] as PartitionApi
     const outcome = await this.#deps.append(target, targetPartition, drafts)
     if (outcome.error !== 'NONE') return `${target.name} refused them with ${outcome.error}: ${outcome.message}`
     this.#finish(offsets)
@@ -255,7 +255,10 @@ export function ownHeaders({ headers }: KafkaRecord): KafkaRecord['headers'] {
 /** Parses a dead letter's headers. Returns null for a record that is not a dead letter. */
 export function addressOf({ headers }: Pick<KafkaRecord, 'headers'>): LetterAddress | null {
   const text = (name: string) => factIn(headers, name)
-  const [groupId, topic, partition, offset] = [text('group'), text('topic'), text('partition'), text('offset')]
+  const groupId = text('group')
+  const topic = text('topic')
+  const partition = text('partition')
+  const offset = text('offset')
   if (!/^\d{1,9}$/.test(partition) || !/^\d{1,15}$/.test(offset)) return null
   const originText = headers.findLast(({ key }) => key === originHeader)?.value?.toString() ?? ''
   // A dead letter whose header has no owner epoch counts as newer than every reset of the queue.

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Offset } from '../../base/ids.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
-import { configuredGroupsMax } from '../../engine/api/group-config-store.ts'
+import { configuredGroupsMax } from '../../engine/api/group-config-api.ts'
 import { queuesOf } from '../../services/queues/service.ts'
 import { groupId, ok, QueueWorld, topic } from './testing/queue-world.ts'
 
@@ -26,12 +26,14 @@ function fillTable(world: QueueWorld): void {
 }
 
 const deletions = {
-  group: (world: QueueWorld) => world.broker().queueStore.deleteGroup(groupId),
+  group: (world: QueueWorld) => world.broker().queueStorage.deleteGroup(groupId),
   topic: (world: QueueWorld) => gatewayOf(world).deleteTopic(topic),
   offsets: (world: QueueWorld) =>
     world
       .broker()
-      .queueStore.local.reset(groupId, false, ({ queues }) => Array.from(queues.ids(), id => ({ ...id, start: null }))),
+      .queueStorage.local.reset(groupId, false, ({ queues }) =>
+        Array.from(queues.ids(), id => ({ ...id, start: null })),
+      ),
 }
 
 for (const [what, remove] of Object.entries<(world: QueueWorld) => Promise<unknown>>(deletions)) {
@@ -80,7 +82,7 @@ test('a deleted queue keeps its settings if it is set up again just as they are 
   ok(await open(world))
   await world.until(deletions.group(world))
   const late = Promise.withResolvers<{ error: 'GROUP_ID_NOT_FOUND'; queues: [] }>()
-  const { mock } = t.mock.method(world.broker().queueStore, 'summaries', () => late.promise, { times: 1 })
+  const { mock } = t.mock.method(world.broker().queueStorage, 'summaries', () => late.promise, { times: 1 })
   await passDays(world, 8)
   assert.equal(mock.callCount(), 1)
   ok(await open(world))
@@ -111,7 +113,8 @@ test("a deleted queue's settings do not expire if they are set again after the d
 
 test('the internal group that tracks retried dead letters expires with the settings of its deleted queue', async () => {
   await using world = await QueueWorld.start()
-  const hidden = async () => (await world.until(world.broker().queueStore.summaries(retryGroupPrefix + groupId))).error
+  const hidden = async () =>
+    (await world.until(world.broker().queueStorage.summaries(retryGroupPrefix + groupId))).error
   ok(await open(world))
   await world.add(['a'])
   await world.acknowledge(await world.take(), 'reject')

@@ -11,8 +11,8 @@ import { canWait } from '../../base/faults.ts'
 import type { TopicId } from '../../base/ids.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
-import type { RoutedQueueStore } from '../../coordinator/groups/share/routing/routed-queue-store.ts'
-import type { DeletedQueueHooks, GroupConfigStore, MarkedConfigs } from '../../engine/api/group-config-store.ts'
+import type { RoutedQueueStorage } from '../../coordinator/groups/share/routing/routed-queue-storage.ts'
+import type { DeletedQueueHooks, GroupConfigApi, MarkedConfigs } from '../../engine/api/group-config-api.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import { type Clock, deletionTimeMs } from '../../io/clock.ts'
 import { ownLetterTopicOf } from '../../security/own-letter-topics.ts'
@@ -22,7 +22,7 @@ export interface DeletedQueuesDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly configs: BrokerConfigs
-  readonly store: RoutedQueueStore
+  readonly queueStorage: RoutedQueueStorage
   hasWorkers(groupId: string): Promise<boolean>
   readonly fail: (error: unknown) => void
 }
@@ -32,7 +32,7 @@ const batchMax = 32
 
 export class DeletedQueues implements DeletedQueueHooks {
   readonly #deps: DeletedQueuesDeps
-  readonly #configs: GroupConfigStore
+  readonly #configs: GroupConfigApi
   #makingRoom: Promise<boolean> | null = null
 
   constructor(deps: DeletedQueuesDeps) {
@@ -69,10 +69,10 @@ export class DeletedQueues implements DeletedQueueHooks {
 
   /** Deletes the broker's topic for the dead jobs of a group that has no queue. Returns false if that may have failed. */
   async #deleteDeadJobs(groupId: string): Promise<boolean> {
-    const { storage, store } = this.#deps
+    const { storage, queueStorage } = this.#deps
     const topic = storage.topicByName(ownLetterTopicOf(groupId))
     if (topic === undefined) return true
-    const { error, queues } = await store.summaries(groupId)
+    const { error, queues } = await queueStorage.summaries(groupId)
     if (error !== 'GROUP_ID_NOT_FOUND' && (error !== 'NONE' || queues.length > 0)) return false
     const deleting = storage.deleteTopic(topic.id)
     return (await deleting.catch(failure => (canWait(failure) ? null : Promise.reject(failure)))) === 'NONE'
@@ -87,19 +87,20 @@ export class DeletedQueues implements DeletedQueueHooks {
 
   /** Frees the queues whose time is over, among the groups that this node coordinates. */
   async expire(): Promise<void> {
-    const { clock, configs, store } = this.#deps
+    const { clock, configs, queueStorage } = this.#deps
     const due = this.#configs.marked(deletionTimeMs(clock) - configs.settings.offsetsRetentionMs)
-    await this.#free(due.filter(({ groupId }) => store.isLocal(groupId)))
+    await this.#free(due.filter(({ groupId }) => queueStorage.isLocal(groupId)))
   }
 
   /** Returns false if no coordinator responded. */
   async #free(marked: readonly MarkedConfigs[]): Promise<boolean> {
-    const { store } = this.#deps
+    const { queueStorage } = this.#deps
     const freeing = marked.slice(0, batchMax).map(async one => {
-      const { error } = await store.summaries(one.groupId)
+      const { error } = await queueStorage.summaries(one.groupId)
       if (error === 'NONE') await this.#configs.settle(one, 'keep')
       else if (error !== 'GROUP_ID_NOT_FOUND' || !(await this.#deleteDeadJobs(one.groupId))) return false
-      else if (await this.#configs.settle(one, 'remove')) await store.deleteAnywhere(retryGroupPrefix + one.groupId)
+      else if (await this.#configs.settle(one, 'remove'))
+        await queueStorage.deleteAnywhere(retryGroupPrefix + one.groupId)
       return true
     })
     return (await Promise.all(freeing)).includes(true)

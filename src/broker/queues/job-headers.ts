@@ -14,7 +14,8 @@ export function optionOf(record: RecordIterator, option: JobOption): number | un
 
 export function retryRulesOf(record: RecordIterator | null): RetryRules | undefined {
   if (record === null) return undefined
-  const [deliveryLimit, backoffMs] = [optionOf(record, 'attempts'), optionOf(record, 'backoffMs')]
+  const deliveryLimit = optionOf(record, 'attempts')
+  const backoffMs = optionOf(record, 'backoffMs')
   return (deliveryLimit ?? backoffMs) === undefined ? undefined : { deliveryLimit, backoffMs }
 }
 

@@ -13,13 +13,13 @@ import type { BrokerConfigs } from '../../config/configs.ts'
 import type { ShareGroupConfig, ShareOffsetReset } from '../../config/group-configs.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
-import type { FencedQueue, QueueId, QueueStore } from '../../coordinator/groups/share/queue-store.ts'
+import type { FencedQueue, QueueId, QueueStorage } from '../../coordinator/groups/share/queue-storage.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { groupConfigOf } from '../../engine/api/group-configs.ts'
 import { isLed, LedPartitions } from '../../engine/api/led-partitions.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import { failure } from '../../engine/api/refusals.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
@@ -39,7 +39,7 @@ export interface LoadedQueuesDeps extends DeadLetterDeps, Pick<QueueHost, 'permi
   readonly configs: BrokerConfigs
   readonly random: Random
   readonly compute: Compute
-  readonly store: QueueStore
+  readonly queueStorage: QueueStorage
   readonly forwarder: RequestForwarder
   /** Overrides the memory limit, for tests. Above the limit, queues do not read new records. */
   readonly memoryBytesMax?: number | undefined
@@ -57,7 +57,7 @@ export interface LoadedQueuesDeps extends DeadLetterDeps, Pick<QueueHost, 'permi
 export type DefaultStart = 'earliest' | 'latest' | 'unused' | null
 
 interface LoadedGroup {
-  readonly queues: Map<PartitionStore, QueueDriver>
+  readonly queues: Map<PartitionApi, QueueDriver>
   readonly activity: QueueCounters
   /** When to next ask the coordinator whether it has reset or fenced any of the group's queues. */
   checkAtMs: number
@@ -95,9 +95,9 @@ export class LoadedQueues {
   readonly #led: LedPartitions<QueueDriver>
   readonly #loading = new Map<string, Promise<QueueDriver | Refused>>()
   /** The final writes of retired queues that are still in flight. */
-  readonly #lastWrites = new WeakMap<PartitionStore, Set<Promise<unknown>>>()
+  readonly #lastWrites = new WeakMap<PartitionApi, Set<Promise<unknown>>>()
   /** For each partition, this node's request to the former leader to hand over its queues. */
-  readonly #takeovers = new WeakMap<PartitionStore, { readonly leaderEpoch: number; readonly done: Promise<unknown> }>()
+  readonly #takeovers = new WeakMap<PartitionApi, { readonly leaderEpoch: number; readonly done: Promise<unknown> }>()
   #count = 0
   #prng: Prng | null = null
   #isTicking = false
@@ -107,7 +107,7 @@ export class LoadedQueues {
   #isStopping = false
 
   constructor(deps: LoadedQueuesDeps) {
-    const { storage, store, clock, compute, fail } = deps
+    const { storage, queueStorage, clock, compute, fail } = deps
     this.#deps = deps
     this.held = new HeldBytes(storage)
     this.#lifetime = new ServiceLifetime(clock)
@@ -116,7 +116,7 @@ export class LoadedQueues {
       // Seeded on first use, so that a node without queues draws no random numbers for them.
       prng: () => (this.#prng ??= new Prng(deps.random.bytes(4).readUInt32BE())),
       cache: new BatchCache(clock, compute),
-      stateBatcher: new QueueStateBatcher({ store, clock, fail }),
+      stateBatcher: new QueueStateBatcher({ queueStorage, clock, fail }),
       memory: { bytes: 0, bytesMax: deps.memoryBytesMax ?? withinBudget('ceiling', memoryBytesMaxDefault) },
       crashGuard: deps.mayJobHaveCrashed === true ? new CrashGuard(storage, clock) : null,
       awake: new Set(),
@@ -130,7 +130,7 @@ export class LoadedQueues {
       forget: (queue, lastWrite) => this.#forget(queue, lastWrite),
     }
     this.#led = new LedPartitions(storage, this.#lifetime)
-    this.#lifetime.onEnd(store.onFenced((groupId, queues) => this.#fence(groupId, queues)))
+    this.#lifetime.onEnd(queueStorage.onFenced((groupId, queues) => this.#fence(groupId, queues)))
   }
 
   get cache(): BatchCache {
@@ -195,7 +195,7 @@ export class LoadedQueues {
     return groupId.startsWith(retryGroupPrefix) ? { ...share, deliveryCountLimit: Number.MAX_SAFE_INTEGER } : share
   }
 
-  settingsOf({ topicId }: PartitionStore): TopicSettings | undefined {
+  settingsOf({ topicId }: PartitionApi): TopicSettings | undefined {
     return this.#deps.storage.topicById(topicId)?.settings
   }
 
@@ -205,7 +205,7 @@ export class LoadedQueues {
   }
 
   /** Returns the partition if this node leads it, otherwise a failure. */
-  led(id: QueueId): PartitionStore | Refused {
+  led(id: QueueId): PartitionApi | Refused {
     const { storage, forwarder } = this.#deps
     const partition = this.known(id)
     // This node's metadata may be behind, as after a start. The caller's retry finds out whether the topic is deleted.
@@ -214,7 +214,7 @@ export class LoadedQueues {
   }
 
   /** Returns the partition if this node's metadata has it, otherwise Kafka's error for an unknown one. */
-  known({ topicId, partition: index }: QueueId): PartitionStore | Refused {
+  known({ topicId, partition: index }: QueueId): PartitionApi | Refused {
     const topic = this.#deps.storage.topicById(topicId)
     if (topic === undefined) return failure('UNKNOWN_TOPIC_ID', 'The topic was deleted.')
     return (
@@ -224,7 +224,7 @@ export class LoadedQueues {
   }
 
   /** Returns the queue if it is loaded. */
-  find(groupId: string, partition: PartitionStore): QueueDriver | undefined {
+  find(groupId: string, partition: PartitionApi): QueueDriver | undefined {
     const queue = this.#groups.get(groupId)?.queues.get(partition)
     if (queue !== undefined && !isLed(this.#deps.storage, queue)) queue.retire()
     return queue?.isRetired === false ? queue : undefined
@@ -264,7 +264,7 @@ export class LoadedQueues {
     return queue?.starter === 'nobody' ? undefined : queue
   }
 
-  #servablePartition(id: QueueId): PartitionStore | Refused {
+  #servablePartition(id: QueueId): PartitionApi | Refused {
     const partition = this.led(id)
     if ('error' in partition) return partition
     // Without a lease, another node may already lead and deliver the same records.
@@ -284,7 +284,7 @@ export class LoadedQueues {
   }
 
   /** The offset at which a queue without state would begin now. */
-  async startOf(groupId: string, partition: PartitionStore, defaultStart: NonNullable<DefaultStart>): Promise<Offset> {
+  async startOf(groupId: string, partition: PartitionApi, defaultStart: NonNullable<DefaultStart>): Promise<Offset> {
     const reset = this.#resetOf(groupId, defaultStart)
     if (reset.to !== 'duration') return reset.to === 'earliest' ? partition.logStartOffset : partition.highWatermark
     // Read the end offset before the search, so that records which arrive during the search are not skipped.
@@ -314,7 +314,7 @@ export class LoadedQueues {
     await this.#waitForLastWrites(partition)
   }
 
-  async #waitForLastWrites(partition: PartitionStore): Promise<void> {
+  async #waitForLastWrites(partition: PartitionApi): Promise<void> {
     const writes = [...(this.#lastWrites.get(partition) ?? [])]
     if (writes.length > 0) await within(this.#deps.clock, flushMsMax, Promise.all(writes))
   }
@@ -324,7 +324,7 @@ export class LoadedQueues {
    * leader's last write. The request goes to all nodes, once for each leader epoch, because the metadata does not
    * record a leader that appended nothing.
    */
-  #waitForHandover(partition: PartitionStore): Promise<unknown> {
+  #waitForHandover(partition: PartitionApi): Promise<unknown> {
     const { forwarder } = this.#deps
     const { topicId, index, leaderEpoch } = partition
     const known = this.#takeovers.get(partition)
@@ -344,7 +344,7 @@ export class LoadedQueues {
 
   async #loadOnce(
     groupId: string,
-    partition: PartitionStore,
+    partition: PartitionApi,
     defaultStart: DefaultStart,
   ): Promise<QueueDriver | Refused> {
     const { topicId, index } = partition
@@ -363,12 +363,12 @@ export class LoadedQueues {
     return loading
   }
 
-  async #load(groupId: string, partition: PartitionStore, defaultStart: DefaultStart): Promise<QueueDriver | Refused> {
-    const { store, storage, clock } = this.#deps
+  async #load(groupId: string, partition: PartitionApi, defaultStart: DefaultStart): Promise<QueueDriver | Refused> {
+    const { queueStorage, storage, clock } = this.#deps
     const { topicId, index, leaderEpoch } = partition
     const starter = starterOf(defaultStart)
     const load = (start: Offset | null) =>
-      store.load(groupId, { topicId, partition: index, leaderEpoch, start, starter })
+      queueStorage.load(groupId, { topicId, partition: index, leaderEpoch, start, starter })
     // Wait until the former leader's lease has expired. Locking a record writes nothing and so cannot be fenced: until
     // then the former leader could deliver records that this node's consumers have already accepted.
     if (partition.mayHaveRival) return notLeader
@@ -434,7 +434,7 @@ export class LoadedQueues {
   async #checkOwnership(groupId: string, group: LoadedGroup): Promise<void> {
     const checkedQueues = [...group.queues.values()]
     group.checkAtMs = never
-    const { error, queues } = await this.#deps.store.summaries(groupId)
+    const { error, queues } = await this.#deps.queueStorage.summaries(groupId)
     group.checkAtMs = this.#deps.clock.monotonicMs() + ownershipCheckMs
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return
     const epochs = new Map(queues.map(one => [`${one.topicId} ${one.partition}`, one.ownerEpoch]))

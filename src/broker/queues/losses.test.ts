@@ -53,7 +53,7 @@ test('a queue that is reset to an offset written by a newer leader resumes at th
   world.cluster.lead(topic, 0, 2)
   await world.add(['skipped', 'b'])
   const reset = { topicId: world.partition().topicId, partition: 0, start: 2 as Offset }
-  await world.until(world.broker().queueStore.local.reset(groupId, false, () => [reset]))
+  await world.until(world.broker().queueStorage.local.reset(groupId, false, () => [reset]))
   assert.deepEqual(valuesOf(await world.take()), ['b'])
 })
 

@@ -8,8 +8,8 @@ import type { TopicId } from '../../base/ids.ts'
 import type { Prng } from '../../base/prng.ts'
 import type { ShareGroupConfig } from '../../config/group-configs.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
-import type { LoadedQueue, Starter } from '../../coordinator/groups/share/queue-store.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { LoadedQueue, Starter } from '../../coordinator/groups/share/queue-storage.ts'
+import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import { SharePartitionQueue } from '../../queues/queue.ts'
 import { RetriedRecords } from '../../queues/retried.ts'
 import type { Acknowledgement, LockHolder, LostRecords, QueueConfig } from '../../queues/types.ts'
@@ -53,7 +53,7 @@ const never = Number.POSITIVE_INFINITY
 
 export class QueueDriver {
   readonly groupId: string
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   readonly leaderEpoch: number
   readonly ownerEpoch: number
   readonly starter: Starter
@@ -86,7 +86,7 @@ export class QueueDriver {
     host: QueueHost,
     groupId: string,
     topic: Topic,
-    partition: PartitionStore,
+    partition: PartitionApi,
     loaded: LoadedQueue,
     activity: QueueCounters,
   ) {

@@ -6,7 +6,7 @@
 
 import { isWorthARetry } from '../../base/faults.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { nextTurn } from '../../io/turns.ts'
 import type { RecordIterator } from '../../log/compaction/record-iterator.ts'
@@ -38,7 +38,7 @@ export interface BatchPiece extends Range {
 
 export interface QueueReaderDeps {
   readonly core: SharePartitionQueue
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   readonly cache: BatchCache
   readonly activity: { badDelayHeaders: number }
   readonly clock: Clock
@@ -273,7 +273,7 @@ export class QueueReader {
 /** Returns null if there is no record at `offset`, or if it does not decode. */
 export async function readRecord(
   cache: BatchCache,
-  partition: PartitionStore,
+  partition: PartitionApi,
   isCommitted: boolean,
   offset: number,
 ): Promise<KafkaRecord | null | ReadMiss> {

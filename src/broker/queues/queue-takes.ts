@@ -2,7 +2,7 @@
 import { nextBackoffMs } from '../../base/backoff.ts'
 import type { ShareGroupConfig } from '../../config/group-configs.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
-import type { Starter } from '../../coordinator/groups/share/queue-store.ts'
+import type { Starter } from '../../coordinator/groups/share/queue-storage.ts'
 import { sleep } from '../../io/clock.ts'
 import { receiptHolder } from '../../queues/handover.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'

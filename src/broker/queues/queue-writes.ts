@@ -3,8 +3,8 @@
  */
 
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
-import type { QueueWrite } from '../../coordinator/groups/share/queue-store.ts'
-import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { QueueWrite } from '../../coordinator/groups/share/queue-storage.ts'
+import type { PartitionApi, Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import {
   encodeChange,
@@ -32,7 +32,7 @@ export interface QueueWritesHost {
 
 export interface QueueToPersist {
   readonly groupId: string
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   readonly ownerEpoch: number
   readonly core: SharePartitionQueue
   readonly errors: JobErrors
@@ -150,11 +150,9 @@ export class QueueWrites implements ChangeSource {
     if (change === null) return null
     const { topicId, index: partition } = this.#queue.partition
     this.#reportExpired(change.totals.expired)
-    const [handover, lastError, revived] = [
-      this.#buildHandover(),
-      this.#queue.errors.unwritten(),
-      this.#core.revived.unwritten(),
-    ]
+    const handover = this.#buildHandover()
+    const lastError = this.#queue.errors.unwritten()
+    const revived = this.#core.revived.unwritten()
     const retried = this.#queue.retried.after(change)
     const { skipped } = this.#core
     const notes = {

@@ -5,7 +5,7 @@ import type { TopicId } from '../../base/ids.ts'
 import { holdsJobsOf, queueMark } from '../../config/queue-defaults.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { HeldTopic } from '../../engine/api/holds.ts'
-import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { PartitionApi, Storage } from '../../engine/api/storage.ts'
 import { listedQueuesMax, type QueueHealth } from './queue-health.ts'
 
 export const keptDelayMsMax = 366 * 86_400_000
@@ -50,7 +50,7 @@ interface HeldPartition {
 /** The bytes that retention would have deleted but for queues, in the partitions that this node leads. */
 export class HeldBytes {
   readonly #storage: Storage
-  readonly #partitions = new Map<PartitionStore, HeldPartition>()
+  readonly #partitions = new Map<PartitionApi, HeldPartition>()
   #diskBytes = Number.POSITIVE_INFINITY
   #pruneAtSize = 0
 
@@ -59,7 +59,7 @@ export class HeldBytes {
   }
 
   /** Call it at each retention check. */
-  async note({ name, settings }: HeldTopic, partition: PartitionStore, groupId: string, bytes: number): Promise<void> {
+  async note({ name, settings }: HeldTopic, partition: PartitionApi, groupId: string, bytes: number): Promise<void> {
     this.#partitions.delete(partition)
     if (bytes === 0) return
     if (this.#partitions.size >= this.#pruneAtSize) this.#prune()

@@ -6,7 +6,7 @@
 import type { TopicId } from '../../base/ids.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
 import { failure } from '../../engine/api/refusals.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import type { SharePartitionQueue } from '../../queues/queue.ts'
 import { revivedMax } from '../../queues/revived.ts'
 import type { RevivedRecord } from '../../queues/types.ts'
@@ -43,13 +43,13 @@ const tooMany = failure(
 export class RevivedJobs {
   readonly #deps: RevivedJobsDeps
   readonly #groupId: string
-  readonly #partition: PartitionStore
+  readonly #partition: PartitionApi
   readonly #core: SharePartitionQueue
   /** The letters of the newest retried jobs whose originals still exist, by offset. Retention may be about to delete them. */
   readonly #spare = new Map<number, RevivedRecord>()
   #logStart = 0
 
-  constructor(deps: RevivedJobsDeps, groupId: string, partition: PartitionStore, core: SharePartitionQueue) {
+  constructor(deps: RevivedJobsDeps, groupId: string, partition: PartitionApi, core: SharePartitionQueue) {
     this.#deps = deps
     this.#groupId = groupId
     this.#partition = partition

@@ -67,7 +67,8 @@ test('a share fetch for one record of a large batch returns a small batch with o
 test('acknowledgements that are malformed or for records the member has not locked change nothing', async () => {
   await using world = await QueueWorld.start(earliest)
   await world.add(numbered(4))
-  const [ada, bob] = [member(world, 'ada'), member(world, 'bob')]
+  const ada = member(world, 'ada')
+  const bob = member(world, 'bob')
   await ada.acquire()
   assert.equal(await bob.acknowledge([0, 0, [1]]), 'INVALID_RECORD_STATE')
   assert.equal(await ada.acknowledge([0, 0, [1]], [1, 2 ** 53 - 2, [1]]), 'INVALID_RECORD_STATE')

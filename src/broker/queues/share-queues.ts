@@ -1,7 +1,7 @@
 /** Assembles what Kafka's share groups need of a node's queues. docs/internals/queues.md has the overview. */
 
 import type { TopicId } from '../../base/ids.ts'
-import type { RoutedQueueStore } from '../../coordinator/groups/share/routing/routed-queue-store.ts'
+import type { RoutedQueueStorage } from '../../coordinator/groups/share/routing/routed-queue-storage.ts'
 import { type FaultHooks, failure, ok, refusalFor, refusalUnlessFatal } from '../../engine/api/refusals.ts'
 import type { Body } from '../../wire/messages/schema.ts'
 import { type Handler, internalHandler } from '../request/handler.ts'
@@ -22,7 +22,7 @@ import { ShareSessions } from './share/share-sessions.ts'
 import { ShareFetchDelivery } from './share-fetch-delivery.ts'
 
 export interface ShareQueuesDeps extends Omit<LoadedQueuesDeps, 'fail' | 'permit' | 'readLetter'>, FaultHooks {
-  readonly store: RoutedQueueStore
+  readonly queueStorage: RoutedQueueStorage
   readonly isWaiting: ActiveWorkersDeps['isWaiting']
   readonly load: DeadLetterSweeperDeps['load']
 }
@@ -43,7 +43,7 @@ export class ShareQueues {
   readonly #unfollow: (() => void) | undefined
 
   constructor(deps: ShareQueuesDeps) {
-    const { storage, store, clock, forwarder } = deps
+    const { storage, queueStorage, clock, forwarder } = deps
     const fail = (error: unknown) => refusalFor(error, 'queues', deps)
     this.loaded = new LoadedQueues({
       ...deps,
@@ -85,14 +85,14 @@ export class ShareQueues {
       internalHandler(learnConfigsApi, ({ groupId }) => this.loaded.learnConfigs(groupId).then(() => ok), leaderFailed),
     ]
     const deleted = new DeletedQueues({ ...deps, fail, hasWorkers: groupId => workers.exist(groupId) })
-    this.#sweeper = new DeadLetterSweeper({ ...deps, coordinated: store.local, deleted, fail })
+    this.#sweeper = new DeadLetterSweeper({ ...deps, coordinated: queueStorage.local, deleted, fail })
     this.#unfollow = clock.calendar?.follow(
       new QueueCalendarFollower({
         clock,
         queues: () => this.loaded.all(),
         isLoading: () => this.loaded.isLoading,
         rateStops: () => permits.rateStops(),
-        loadAll: () => this.#sweeper.sweep(store.local.all()),
+        loadAll: () => this.#sweeper.sweep(queueStorage.local.all()),
       }),
     )
   }

@@ -4,7 +4,7 @@
  * round. Acknowledgements with `mayWait` are held back for a moment, so that one worker's jobs share a round too
  * (decision 77).
  */
-import type { QueueStore, QueueWrite } from '../../coordinator/groups/share/queue-store.ts'
+import type { QueueStorage, QueueWrite } from '../../coordinator/groups/share/queue-storage.ts'
 import { type Clock, sleep, type Timer } from '../../io/clock.ts'
 import { coordinatorMoved } from '../../wire/kafka-errors.ts'
 import { sharingJobsMax } from '../../wire/queue-frames.ts'
@@ -21,7 +21,7 @@ export interface ChangeSource {
 }
 
 export interface QueueStateBatcherDeps {
-  readonly store: QueueStore
+  readonly queueStorage: QueueStorage
   readonly clock: Clock
   readonly fail: (error: unknown) => void
 }
@@ -124,9 +124,9 @@ export class QueueStateBatcher {
 
   /** Sends the changes to the coordinator, with retries, and removes each from `writes` once it has an outcome. */
   async #send(groupId: string, round: number, writes: Map<ChangeSource, QueueWrite>): Promise<void> {
-    const { store, clock } = this.#deps
+    const { queueStorage, clock } = this.#deps
     while (writes.size > 0) {
-      const errors = await store.write(groupId, round, [...writes.values()])
+      const errors = await queueStorage.write(groupId, round, [...writes.values()])
       for (const [i, queue] of [...writes.keys()].entries()) {
         const error = errors[i] ?? 'UNKNOWN_SERVER_ERROR'
         if (coordinatorMoved.has(error) && !this.#isClosed && queue.delayed()) continue

@@ -9,7 +9,7 @@ import type {
   AppendOutcome,
   Batch,
   BatchOrder,
-  PartitionStore,
+  PartitionApi,
   RecordError,
   Topic,
 } from '../../engine/api/storage.ts'
@@ -42,14 +42,14 @@ export interface OrderSlot extends BatchOrder {
     readonly id: number
     readonly mayWait?: boolean
     /** Registers the batch. Returns an error if it must fail because an earlier batch was refused, otherwise null. */
-    arrive(orderSlot: OrderSlot, header: BatchHeader, partition: PartitionStore): RefusedAppend | null
+    arrive(orderSlot: OrderSlot, header: BatchHeader, partition: PartitionApi): RefusedAppend | null
   }
 }
 
 /** A batch of a Produce request, on any node. It is already authorized. */
 export interface ProducedBatch {
   readonly topic: Topic
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   readonly records: Rope | null
   readonly acks: Acks
   readonly produceVersion: number
@@ -148,7 +148,7 @@ export function rulesOf({ settings }: Topic, produceVersion: number, nowMs: numb
  */
 export function appendBatch(
   topic: Topic,
-  partition: PartitionStore,
+  partition: PartitionApi,
   records: Rope | null,
   acks: Acks,
   rules: AppendRules,

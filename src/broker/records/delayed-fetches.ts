@@ -8,7 +8,7 @@
 
 import type { Offset } from '../../base/ids.ts'
 import { onAbort } from '../../base/on-abort.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { Turns } from '../../io/turns.ts'
 import { isLeaderUnchanged, measureBatches, type PartitionRead, type ReadResult, readableEnd } from './fetch-read.ts'
@@ -104,7 +104,7 @@ export class DelayedFetches {
 
 interface Watch {
   readonly position: number
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   readonly wanted: PartitionRead
   /** Bytes below this offset are already counted. */
   countedTo: Offset

@@ -4,14 +4,14 @@ import { isWorthARetry } from '../../base/faults.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import { emptyRope, peekRope, type Rope, RopeCursor, sliceRope } from '../../base/rope.ts'
-import type { AbortedTransaction, PartitionStore, ReadOutcome } from '../../engine/api/storage.ts'
+import type { AbortedTransaction, PartitionApi, ReadOutcome } from '../../engine/api/storage.ts'
 import { FetchBudget } from '../../objects/fetch-budget.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { batchHeaderBytes, readBatchBytes, readBatchEnd } from '../../wire/record-batch.ts'
 
 export interface PartitionRead {
   /** Null if the partition cannot be read; `error` says why. */
-  readonly partition: PartitionStore | null
+  readonly partition: PartitionApi | null
   readonly error: KafkaErrorName
   readonly from: Offset
   readonly bytesMax: number
@@ -39,7 +39,7 @@ export function isLeaderUnchanged({ partition, leader, leaderEpoch, isFollowed }
 }
 
 export function wantedFrom(
-  partition: PartitionStore,
+  partition: PartitionApi,
   from: Offset,
   bytesMax: number,
   { isCommitted = false, byThread = false, isFollowed = false } = {},
@@ -63,7 +63,7 @@ export function unreadablePartition(error: KafkaErrorName, from: Offset): Partit
 }
 
 /** Returns the end of the offsets that the consumer may see at its isolation level. */
-export function readableEnd(partition: PartitionStore, { isCommitted }: PartitionRead): Offset {
+export function readableEnd(partition: PartitionApi, { isCommitted }: PartitionRead): Offset {
   return (isCommitted ? partition.lastStableOffset : null) ?? partition.highWatermark
 }
 
@@ -283,7 +283,7 @@ function toReadResult(outcome: ReadOutcome & Pick<ReadResult, 'aborted'>, lastSt
  * Whether a `read_committed` read needs no trimming and has no aborted transactions. Its records are all from one
  * segment, which is found by their offset: a read skips emptied segments and gaps, so it may end up in a later one.
  */
-function isAllCommitted(partition: PartitionStore, to: Offset, outcome: ReadOutcome): boolean {
+function isAllCommitted(partition: PartitionApi, to: Offset, outcome: ReadOutcome): boolean {
   const { records } = outcome
   if (records.length === 0) return true
   if (to < outcome.highWatermark || outcome.isReplaced?.() === true) return false
@@ -296,7 +296,7 @@ function isAllCommitted(partition: PartitionStore, to: Offset, outcome: ReadOutc
  * object store can include batches beyond `to`.
  */
 async function trimToCommitted(
-  partition: PartitionStore,
+  partition: PartitionApi,
   from: Offset,
   to: Offset,
   outcome: ReadOutcome,

@@ -10,7 +10,7 @@
  */
 import { BoundedMap } from '../../base/bounded-map.ts'
 import { isBehindGap, isUsedSequence } from '../../engine/api/sequence-gap.ts'
-import type { AppendOutcome, BatchOrder, PartitionStore, Refused } from '../../engine/api/storage.ts'
+import type { AppendOutcome, BatchOrder, PartitionApi, Refused } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { isLaterSequence } from '../../log/producers/producers.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
@@ -185,7 +185,7 @@ export class ProduceOrderGuard {
    * Registers a new batch. Returns the error that it inherits from an earlier refused batch, or null. `partition` is
    * null if this node does not lead it.
    */
-  arrive(slot: ProduceOrderSlot, header: BatchHeader, partition: PartitionStore | null): Refused | null {
+  arrive(slot: ProduceOrderSlot, header: BatchHeader, partition: PartitionApi | null): Refused | null {
     slot.header = header
     if (isSequenced(header)) return this.#sequenced.size === 0 ? null : this.#arriveSequenced(slot, header, partition)
     const fence = this.#plain.size === 0 ? undefined : this.#plain.get(keyOf(slot))
@@ -197,7 +197,7 @@ export class ProduceOrderGuard {
     return null
   }
 
-  #arriveSequenced(slot: ProduceOrderSlot, header: BatchHeader, partition: PartitionStore | null): Refused | null {
+  #arriveSequenced(slot: ProduceOrderSlot, header: BatchHeader, partition: PartitionApi | null): Refused | null {
     const nowMs = this.#clock.monotonicMs()
     for (let one = this.#sequenced.oldest; one !== undefined && one[1].untilMs <= nowMs; one = this.#sequenced.oldest) {
       this.#sequenced.delete(one[0])

@@ -8,7 +8,7 @@
 
 import { BoundedMap } from '../../base/bounded-map.ts'
 import type { Offset } from '../../base/ids.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
 
 const rememberedMax = 20_000
@@ -19,7 +19,7 @@ export interface LookupBudget {
 }
 
 /** A partition's end offset and size, as its leader reports them. */
-export type Extent = Pick<PartitionStore, 'highWatermark' | 'storedBytes'>
+export type Extent = Pick<PartitionApi, 'highWatermark' | 'storedBytes'>
 
 interface Entry {
   readonly time: number
@@ -35,7 +35,7 @@ export class RecordTimestampCache {
    * Returns the timestamp in ms since 1970, or `noNextRecord`. Returns null if it is unknown or the lookup budget is
    * used up.
    */
-  async of(partition: PartitionStore, offset: Offset, extent: Extent, lookups: LookupBudget): Promise<number | null> {
+  async of(partition: PartitionApi, offset: Offset, extent: Extent, lookups: LookupBudget): Promise<number | null> {
     const key = keyOf(partition, offset)
     const { highWatermark, storedBytes } = extent
     const known = this.#entries.get(key)
@@ -53,12 +53,12 @@ export class RecordTimestampCache {
     return time
   }
 
-  has(partition: PartitionStore, offset: Offset): boolean {
+  has(partition: PartitionApi, offset: Offset): boolean {
     return this.#entries.get(keyOf(partition, offset)) !== undefined
   }
 
   /** Caches a timestamp, which may also come from another node's lookup. */
-  remember(partition: PartitionStore, offset: Offset, { highWatermark, storedBytes }: Extent, time: number): void {
+  remember(partition: PartitionApi, offset: Offset, { highWatermark, storedBytes }: Extent, time: number): void {
     this.#entries.set(keyOf(partition, offset), { time, end: highWatermark, storedBytes })
   }
 }
@@ -71,6 +71,6 @@ function isCurrent({ time, end, storedBytes }: Entry, now: Extent): boolean {
   return time === noNextRecord ? now.highWatermark <= end : now.storedBytes >= storedBytes
 }
 
-function keyOf({ topicId, index }: PartitionStore, offset: Offset): string {
+function keyOf({ topicId, index }: PartitionApi, offset: Offset): string {
   return `${topicId}:${index}:${offset}`
 }

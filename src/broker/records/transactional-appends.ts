@@ -9,7 +9,7 @@ import type { MarkerWriter } from '../../coordinator/transactions/marker-writer.
 import { leftOpenEnd } from '../../coordinator/transactions/restored-outcomes.ts'
 import type { TransactionVerifier } from '../../coordinator/transactions/verifier.ts'
 import { confirmedRefusal } from '../../engine/api/confirmed-refusal.ts'
-import type { Acks, AppendOutcome, Batch, PartitionStore, Refused, Storage } from '../../engine/api/storage.ts'
+import type { Acks, AppendOutcome, Batch, PartitionApi, Refused, Storage } from '../../engine/api/storage.ts'
 import { RefusedProducerBatches } from '../../engine/partition/missed-batches.ts'
 import type { Clock } from '../../io/clock.ts'
 import { isLaterSequence } from '../../log/producers/producers.ts'
@@ -27,7 +27,7 @@ export interface TransactionalAppendsDeps {
 export interface TransactionalBatch {
   readonly transactionalId: string
   readonly topic: string
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   readonly batch: Batch
   readonly acks: Acks
   /** True for Produce 12+, where the verification also adds the partition to the transaction. */
@@ -53,12 +53,12 @@ const afterRefused: Refused = {
 
 export class TransactionalAppends {
   readonly #deps: TransactionalAppendsDeps
-  readonly #queues = new WeakMap<PartitionStore, Queues>()
+  readonly #queues = new WeakMap<PartitionApi, Queues>()
   /**
    * Batches that were refused and may be retried. Later batches of the same producer must not be appended in their
    * place.
    */
-  readonly #missed = new WeakMap<PartitionStore, RefusedProducerBatches>()
+  readonly #missed = new WeakMap<PartitionApi, RefusedProducerBatches>()
 
   constructor(deps: TransactionalAppendsDeps) {
     this.#deps = deps
@@ -157,7 +157,7 @@ export class TransactionalAppends {
 }
 
 /** Whether the partition has reached this sequence number of the batch's producer and epoch. */
-function hasStored(partition: PartitionStore, { header }: Batch, sequence: number): boolean {
+function hasStored(partition: PartitionApi, { header }: Batch, sequence: number): boolean {
   const known = partition.producers().find(({ producerId }) => producerId === header.producerId)
   if (known?.producerEpoch !== header.producerEpoch) return false
   return known.lastSequence >= 0 && !isLaterSequence(sequence, known.lastSequence)

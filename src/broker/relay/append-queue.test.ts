@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { AppendOutcome, PartitionStore, Refused } from '../../engine/api/storage.ts'
+import type { AppendOutcome, PartitionApi, Refused } from '../../engine/api/storage.ts'
 import { ManualClock } from '../../io/testing/clock.ts'
 import { notLeaderYet } from '../records/append.ts'
 import { settle } from '../testing/test-broker.ts'
@@ -23,12 +23,16 @@ function queueAt(leader: number) {
   const node = { mayWait: true }
   let rounds = 0
   const deps = { clock, nextRoundId: () => ++rounds, mayWait: () => node.mayWait }
-  const queue = new ForwardingAppendQueue(partition as unknown as PartitionStore, deps)
+  const queue = new ForwardingAppendQueue(partition as unknown as PartitionApi, deps)
   const sent: string[] = []
   const told: Record<string, string> = {}
   const underWay = new Map<string, (outcome: AppendOutcome) => void>()
   return {
-    ...{ clock, sent, told, node, listeners },
+    clock,
+    sent,
+    told,
+    node,
+    listeners,
     add(names: string, timeoutMs = 30_000) {
       for (const name of names) {
         const adding = queue.add({

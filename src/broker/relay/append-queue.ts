@@ -10,7 +10,7 @@
  */
 import { nextBackoffMs } from '../../base/backoff.ts'
 import type { NodeId } from '../../base/ids.ts'
-import type { AppendOutcome, PartitionStore, Refused } from '../../engine/api/storage.ts'
+import type { AppendOutcome, PartitionApi, Refused } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import { earlierBatchRefused, type OrderSlot, timedOutAppend } from '../records/append.ts'
 import { type ProduceOrderSlot, retriable } from '../records/produce-order.ts'
@@ -104,7 +104,7 @@ interface Entry {
 }
 
 export class ForwardingAppendQueue {
-  readonly #partition: PartitionStore
+  readonly #partition: PartitionApi
   readonly #deps: QueueDeps
   #round: ForwardedAppendRequest | null = null
   /**
@@ -118,7 +118,7 @@ export class ForwardingAppendQueue {
   #backoffMs = backoffMsMin
   #stopWaiting: (() => void) | null = null
 
-  constructor(partition: PartitionStore, deps: QueueDeps) {
+  constructor(partition: PartitionApi, deps: QueueDeps) {
     this.#partition = partition
     this.#deps = deps
   }

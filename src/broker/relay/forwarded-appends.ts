@@ -4,7 +4,7 @@
  */
 import { holdMemory } from '../../base/buffer-pool.ts'
 import type { Rope } from '../../base/rope.ts'
-import type { AppendOutcome, PartitionStore, Refused, Storage } from '../../engine/api/storage.ts'
+import type { AppendOutcome, PartitionApi, Refused, Storage } from '../../engine/api/storage.ts'
 import { type BatchHeader, logAppendTimeBit, readBatchHeaderOfRope, stampCreateTime } from '../../wire/record-batch.ts'
 import { appendProduced, noPartition, notLeaderYet, type ProducedBatch } from '../records/append.ts'
 import type { ProduceOrderSlot } from '../records/produce-order.ts'
@@ -36,7 +36,7 @@ export class ForwardedAppends {
   /** Number of batches that other nodes have appended for this node's clients. */
   forwardedCount = 0
   readonly #deps: ForwardingDeps
-  readonly #queues = new WeakMap<ConnectionContext, WeakMap<PartitionStore, ForwardingAppendQueue>>()
+  readonly #queues = new WeakMap<ConnectionContext, WeakMap<PartitionApi, ForwardingAppendQueue>>()
 
   constructor(deps: ForwardingDeps) {
     this.#deps = deps
@@ -55,7 +55,7 @@ export class ForwardedAppends {
     })
   }
 
-  #queueOf(connection: ConnectionContext, partition: PartitionStore): ForwardingAppendQueue {
+  #queueOf(connection: ConnectionContext, partition: PartitionApi): ForwardingAppendQueue {
     const known = this.#queues.get(connection)?.get(partition)
     if (known !== undefined) return known
     const queue = new ForwardingAppendQueue(partition, this.#deps)

@@ -10,7 +10,7 @@ import { transactionTopicName } from '../../cluster/commands.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import { partitionFor } from '../../coordinator/state/topic-manager.ts'
 import type { SentAfter } from '../../coordinator/transactions/late-requests.ts'
-import type { ChangedTopics, PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { ChangedTopics, PartitionApi, Storage } from '../../engine/api/storage.ts'
 import { type Clock, machineClock } from '../../io/clock.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import type { ConnectionContext, LastExchange, RequestContext } from '../request/context.ts'
@@ -38,7 +38,7 @@ export class LateRequests {
   readonly #storage: Storage
   readonly #clock: Clock
   readonly #exchanges = new WeakMap<ConnectionContext, LastExchange>()
-  readonly #tenures = new WeakMap<PartitionStore, Tenure>()
+  readonly #tenures = new WeakMap<PartitionApi, Tenure>()
   /** When this node last learned that it had been away, or had been replaced as a coordinator. */
   #outageMs = Number.NEGATIVE_INFINITY
 
@@ -133,7 +133,7 @@ export class LateRequests {
     }
   }
 
-  #followLeader(partition: PartitionStore): void {
+  #followLeader(partition: PartitionApi): void {
     const { nodeId, isLeased } = this.#storage
     const { leader, leaderEpoch } = partition
     const tenure = this.#tenures.get(partition)

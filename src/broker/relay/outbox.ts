@@ -11,7 +11,7 @@ import type { NodeId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { concatRopes, crc32cOfRope, type Rope } from '../../base/rope.ts'
 import type { DeliveryStatus, RequestForwarder } from '../../engine/api/forward.ts'
-import type { RelayStore } from '../../engine/api/services.ts'
+import type { RelayApi } from '../../engine/api/services.ts'
 import type { Clock } from '../../io/clock.ts'
 import { sleep } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
@@ -23,7 +23,7 @@ export interface ForwardedCallSenderDeps {
   readonly clock: Clock
   readonly forwarder: Pick<RequestForwarder, 'tellNode'>
   /** Null without an object store. */
-  readonly objects: RelayStore | null
+  readonly objects: RelayApi | null
   /** Reports the bytes sent to another zone. */
   readonly onSent: (to: NodeId, via: 'network' | 'store', bytes: number) => void
 }
@@ -121,7 +121,8 @@ export class ForwardedCallSender {
     const { length } = frame.bytes
     const nowMs = clock.monotonicMs()
     const route = this.#routeTo(to)
-    const [toAll, toNode] = [this.#recent.add(length, nowMs), route.recent.add(length, nowMs)]
+    const toAll = this.#recent.add(length, nowMs)
+    const toNode = route.recent.add(length, nowMs)
     const mayPut = !this.#lifetime.isOver && nowMs >= Math.max(this.#avoidsUntilMs, route.avoidsUntilMs)
     const collected = this.#collected.get(to)
     if (collected === undefined && !(mayPut && toAll >= objectBytesMin && toNode >= partBytesMin)) {
@@ -147,7 +148,7 @@ export class ForwardedCallSender {
     if (this.#deps.objects !== null) this.#flush(this.#deps.objects)
   }
 
-  #schedule(objects: RelayStore, nowMs: number): void {
+  #schedule(objects: RelayApi, nowMs: number): void {
     const { objectBytesMin, objectBytesMax, intervalMs } = objects.limits
     const dueMs = (this.#collectedBytes >= objectBytesMin ? this.#putMs : this.#collectedSinceMs) + intervalMs
     // Use a timer even if the flush is due, so that the other batches of the same request are included.
@@ -156,7 +157,7 @@ export class ForwardedCallSender {
     this.#lifetime.schedule(delayMs, () => this.#flush(objects))
   }
 
-  #flush(objects: RelayStore): void {
+  #flush(objects: RelayApi): void {
     const { clock } = this.#deps
     const { objectBytesMin, partBytesMin } = objects.limits
     const parts = Array.from(this.#collected, ([to, frames]) => ({ to, frames, bytes: bytesOf(frames) }))
@@ -183,7 +184,7 @@ export class ForwardedCallSender {
   }
 
   /** Uploads an object. Returns its key, or null if it was not stored in time. */
-  async #put(objects: RelayStore, body: Rope): Promise<string | null> {
+  async #put(objects: RelayApi, body: Rope): Promise<string | null> {
     const { clock } = this.#deps
     // Hold the memory, because the upload may continue after the frames are released.
     const release = holdMemory(body.chunks)

@@ -5,7 +5,7 @@ import type { NodeId } from '../../base/ids.ts'
 import { flattenRope, sliceRope } from '../../base/rope.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { RequestForwarder } from '../../engine/api/forward.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { encodeRequest } from '../../wire/exchange.ts'
@@ -104,7 +104,7 @@ describe('a broker that does not lead a partition', () => {
     const configs = new Map([['min.insync.replicas', '3']])
     const assignments = all.map(() => [1, 2, 3] as NodeId[])
     await engine.createTopic({ name: 't', partitions: 3, replicationFactor: 3, assignments, configs })
-    const partition = engine.topicByName('t')?.partitions[0] as PartitionStore
+    const partition = engine.topicByName('t')?.partitions[0] as PartitionApi
     const append = async () => {
       const bytes = batchOf(['x'])
       return partition.append({ header: readBatchHeaderOfRope(bytes) as BatchHeader, bytes }, -1)
@@ -148,7 +148,7 @@ describe('a broker that does not lead a partition', () => {
   it('holds a produced batch until it has a connection to the leader', async t => {
     await using cluster = await withTopic({ hostOf })
     const own = cluster.node(1).engine.topicByName('t')?.partitions[0]
-    const watched = t.mock.method(cluster.node(1).engine.topicByName('t')?.partitions[1] as PartitionStore, 'onChange')
+    const watched = t.mock.method(cluster.node(1).engine.topicByName('t')?.partitions[1] as PartitionApi, 'onChange')
     cluster.refusesCalls = true
     const producing = produce(cluster, 1, 'x')
     await cluster.until('it has tried twice', () => own?.highWatermark === 1 && watched.mock.callCount() > 1)

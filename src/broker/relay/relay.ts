@@ -7,7 +7,7 @@
 import { BoundedMap } from '../../base/bounded-map.ts'
 import type { NodeId } from '../../base/ids.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
-import type { RelayStore } from '../../engine/api/services.ts'
+import type { RelayApi } from '../../engine/api/services.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
@@ -38,7 +38,7 @@ export interface ClientRequestRelayDeps {
   readonly random: Random
   readonly forwarder: RequestForwarder
   /** Null without an object store. */
-  readonly objects: RelayStore | null
+  readonly objects: RelayApi | null
   readonly readHere: ReadHere
   readonly serve: Serve
 }

@@ -6,7 +6,7 @@
 
 import type { NodeId } from '../../base/ids.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import { auditResult } from '../request/audit.ts'
@@ -58,7 +58,7 @@ export function relayedLookup(
     view: ClientZoneView | null,
     context: RequestContext,
   ): Promise<Lookup> {
-    const isRelayed = (one: PartitionStore) => view?.isRelayedHere(one) ?? hasRemoteLeader(context.deps.storage, one)
+    const isRelayed = (one: PartitionApi) => view?.isRelayedHere(one) ?? hasRemoteLeader(context.deps.storage, one)
     const writers = new Map<string, NodeId>()
     for (const topic of own.topics) {
       for (const item of topic.partitions ?? []) {

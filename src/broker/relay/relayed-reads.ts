@@ -10,7 +10,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
 import { emptyRope } from '../../base/rope.ts'
-import type { AbortedTransaction, PartitionStore } from '../../engine/api/storage.ts'
+import type { AbortedTransaction, PartitionApi } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import { kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
@@ -69,7 +69,7 @@ interface Reading {
 interface Relayed {
   readonly position: number
   readonly asked: FetchPartition
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   readonly reading: Reading
   readonly isAcrossZones: boolean
 }
@@ -80,7 +80,7 @@ export class FetchRelay {
   readonly #calls: ForwardedCallTransport
   readonly #clock: Clock
   readonly #readHere: ReadHere
-  readonly #readings = new WeakMap<ConnectionContext, WeakMap<PartitionStore, Reading>>()
+  readonly #readings = new WeakMap<ConnectionContext, WeakMap<PartitionApi, Reading>>()
   /** Poll results that wait for a fetch, oldest first. */
   readonly #kept = new Map<Reading, { readonly bytes: number; readonly atMs: number }>()
   #keptBytes = 0
@@ -107,10 +107,10 @@ export class FetchRelay {
     const view = zone === null ? null : new ClientZoneView(context, zone)
     if ((view === null && sharedListenerOf(context) === null) || replicaId >= 0 || replicaState.replicaId >= 0)
       return []
-    const isRelayed = (one: PartitionStore) => view?.isRelayedHere(one) ?? hasRemoteLeader(context.deps.storage, one)
-    const readings = this.#readings.get(context.connection) ?? new WeakMap<PartitionStore, Reading>()
+    const isRelayed = (one: PartitionApi) => view?.isRelayedHere(one) ?? hasRemoteLeader(context.deps.storage, one)
+    const readings = this.#readings.get(context.connection) ?? new WeakMap<PartitionApi, Reading>()
     this.#readings.set(context.connection, readings)
-    const seen = new Set<PartitionStore>()
+    const seen = new Set<PartitionApi>()
     return partitions.flatMap((asked, position) => {
       const topic = findTopic(context, accessRules.fetch, context.version >= topicIdsSince, asked.topic, asked.topicId)
       const partition = typeof topic === 'string' ? undefined : topic.partitions[asked.partition]

@@ -133,7 +133,8 @@ function split<A extends Api>(
     follows: {
       repeats: () => repeats,
       rest(request, response) {
-        const [asked, told] = [itemsOf(request, field), itemsOf(response, list)]
+        const asked = itemsOf(request, field)
+        const told = itemsOf(response, list)
         if (asked.length === 0) return hasGroupMoved(response) ? { request } : null
         const moved = new Set(told.filter(one => typeof one !== 'string' && isMoved(one.errorCode)).map(keyOf))
         if (moved.size === 0) return null

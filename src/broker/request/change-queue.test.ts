@@ -32,7 +32,8 @@ test('an admin request about 200 topics has at most 64 metadata changes in fligh
   const { metadata } = broker.storage
   const { node } = broker.storage.real as unknown as { node: { propose(...all: unknown[]): Promise<unknown> } }
   const propose = node.propose.bind(node)
-  let [inFlight, most] = [0, 0]
+  let inFlight = 0
+  let most = 0
   node.propose = (...all) => {
     most = Math.max(most, ++inFlight)
     return propose(...all).finally(() => inFlight--)

@@ -4,7 +4,7 @@
  */
 import { crc32c } from '../../base/crc32c.ts'
 import type { NodeId } from '../../base/ids.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import type { ZonedRequester } from './context.ts'
 import { nodesSeenBy, sharedListenerOf } from './nodes.ts'
 
@@ -60,7 +60,7 @@ export class ClientZoneView {
    * Rendezvous hashing makes the choice independent of the writer and of the responding node. A node that joins or
    * leaves affects only its own share of partitions.
    */
-  relayOf(partition: PartitionStore): NodeId | null {
+  relayOf(partition: PartitionApi): NodeId | null {
     if (!this.#isWrittenOutside(partition)) return null
     const weight = (nodeId: NodeId) =>
       scramble(crc32c(Buffer.from(`${partition.topicId} ${partition.index} ${nodeId}`)))
@@ -71,11 +71,11 @@ export class ClientZoneView {
    * Whether this node forwards the partition's requests to a writer in another zone. Every node of the client's zone
    * does, not only the one that `relayOf` picks, so a change of that pick needs no new leader epoch.
    */
-  isRelayedHere(partition: PartitionStore): boolean {
+  isRelayedHere(partition: PartitionApi): boolean {
     return this.#isWrittenOutside(partition) && this.#members.includes(this.#asker.deps.storage.nodeId)
   }
 
-  #isWrittenOutside({ isStored, leader, topicId }: PartitionStore): boolean {
+  #isWrittenOutside({ isStored, leader, topicId }: PartitionApi): boolean {
     if (!isStored || !this.#outside.has(leader)) return false
     return this.#asker.deps.storage.topicById(topicId)?.internal === false
   }

@@ -6,7 +6,7 @@
 import type { TopicId } from '../../base/ids.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
-import type { RoutedQueueStore } from '../../coordinator/groups/share/routing/routed-queue-store.ts'
+import type { RoutedQueueStorage } from '../../coordinator/groups/share/routing/routed-queue-storage.ts'
 import type { TransactionCoordinator } from '../../coordinator/transactions/coordinator.ts'
 import type { Requester } from '../../coordinator/transactions/late-requests.ts'
 import type { TransactionVerifier } from '../../coordinator/transactions/verifier.ts'
@@ -117,7 +117,7 @@ export interface BrokerDeps {
   readonly topicMaker: TopicCreator
   readonly adminChanges: AdminChangeQueue
   readonly groups: GroupCoordinator
-  readonly queueStore: RoutedQueueStore
+  readonly queueStorage: RoutedQueueStorage
   /** Sends requests to leaders and coordinators, on this node or others. */
   readonly forwarder: RequestForwarder
   /** The queues of the partitions that this node leads. */

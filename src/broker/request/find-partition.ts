@@ -1,7 +1,7 @@
 /** Looks up a request's topics and partitions, and chooses the error for those that this node cannot serve. */
 import type { TopicId } from '../../base/ids.ts'
 import { sharedBrokerId } from '../../cluster/shared-address.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { AccessRule } from '../access/api-permissions.ts'
 import { ClientZoneView, noRelays } from './client-zone.ts'
@@ -39,7 +39,7 @@ export function findPartition(
   topic: Topic | KafkaErrorName,
   index: number,
   currentLeaderEpoch: number,
-): PartitionStore | KafkaErrorName {
+): PartitionApi | KafkaErrorName {
   if (typeof topic === 'string') return topic
   const partition = topic.partitions[index]
   if (partition === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
@@ -61,7 +61,7 @@ export async function confirmedFinder(
   asked: readonly { readonly name: string; readonly partitions: readonly number[] }[],
 ): Promise<PartitionFinder> {
   const { storage } = context.deps
-  const isReplaceable = (one?: PartitionStore) => one?.leader === storage.nodeId && !one.isIrreplaceable
+  const isReplaceable = (one?: PartitionApi) => one?.leader === storage.nodeId && !one.isIrreplaceable
   const isNeeded = asked.some(({ name, partitions }) => {
     const topic = storage.topicByName(name)
     return partitions.some(index => isReplaceable(topic?.partitions[index]))
@@ -78,7 +78,7 @@ export type PartitionFinder = (
   topic: Topic | KafkaErrorName,
   index: number,
   currentLeaderEpoch: number,
-) => PartitionStore | KafkaErrorName
+) => PartitionApi | KafkaErrorName
 
 /**
  * Returns a function that describes a partition's leader and replicas for Metadata and DescribeTopicPartitions. Use it
@@ -102,7 +102,7 @@ export function partitionView(asker: ZonedRequester) {
   const asksAgain = deps.relaying?.isJava(asker.connection) === true && !deps.storage.isLeased
   // The view of a zone is not padded, because it must name no node that the client should not use.
   const listsOf = replicaLister(deps.storage, view === null)
-  const describe = (partition: PartitionStore) => {
+  const describe = (partition: PartitionApi) => {
     const { index, leader, leaderEpoch } = partition
     const { replicas, inSyncReplicas } = listsOf(partition)
     const isLed = alive.has(leader)
@@ -119,7 +119,7 @@ export function partitionView(asker: ZonedRequester) {
   }
   const key = `${isShared} ${asksAgain}`
   if (view === null) return { key, describe }
-  const describeInZone = (partition: PartitionStore) => {
+  const describeInZone = (partition: PartitionApi) => {
     const plain = describe(partition)
     const relay = view.relayOf(partition)
     if (relay === null) return plain

@@ -4,12 +4,12 @@
  */
 import type { NodeId } from '../../base/ids.ts'
 import { lacksReplicas } from '../../cluster/redundancy.ts'
-import type { ClusterNode, PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { ClusterNode, PartitionApi, Storage } from '../../engine/api/storage.ts'
 
-type ReplicaLists = Pick<PartitionStore, 'replicas' | 'inSyncReplicas'>
+type ReplicaLists = Pick<PartitionApi, 'replicas' | 'inSyncReplicas'>
 
 /** Returns a function that gives the lists of a partition, with the nodes as they are now. */
-export function replicaLister(storage: Storage, isPadded = true): (partition: PartitionStore) => ReplicaLists {
+export function replicaLister(storage: Storage, isPadded = true): (partition: PartitionApi) => ReplicaLists {
   const nodes = storage.nodes()
   const alive = new Set(nodes.filter(node => node.isUp).map(({ nodeId }) => nodeId))
   const isUp = (nodeId: NodeId) => alive.has(nodeId)
@@ -24,7 +24,7 @@ export function replicaLister(storage: Storage, isPadded = true): (partition: Pa
  * Lists a substitute in place of an assigned node that is away, and not beside it. The ISR is never larger than the
  * replica count of the worst segment, so it still fills the list only if no replica is missing.
  */
-function listedReplicas(partition: PartitionStore, isUp: (nodeId: NodeId) => boolean): ReplicaLists {
+function listedReplicas(partition: PartitionApi, isUp: (nodeId: NodeId) => boolean): ReplicaLists {
   const { replicas, inSyncReplicas, assignment } = partition
   if (assignment.length === 0 || replicas.length <= assignment.length || partition.move !== null)
     return { replicas, inSyncReplicas }
@@ -49,7 +49,7 @@ function replicaPadder(nodes: readonly ClusterNode[], isUp: (nodeId: NodeId) => 
   const rankOf = ({ nodeId, role, state }: ClusterNode) =>
     (isUp(nodeId) ? 0 : 4) + (role === 'storage' ? 2 : 0) + (state ? 1 : 0)
   let ranked: NodeId[] | undefined
-  return (partition: PartitionStore, factor: number): ReplicaLists => {
+  return (partition: PartitionApi, factor: number): ReplicaLists => {
     const { assignment, redundancy } = partition
     ranked ??= nodes.toSorted((a, b) => rankOf(a) - rankOf(b) || a.nodeId - b.nodeId).map(({ nodeId }) => nodeId)
     const count = assignment.length || factor

@@ -34,7 +34,8 @@ export function listCollector<A extends Api, F extends keyof Draft<A['response']
       // At a shared listener, the relay merges these rows with those of other nodes.
       if (sharedListenerOf(context) !== null) return
       // The rows as objects would take several times the memory of their bytes.
-      const [array, encode] = [new EncodedArray(), rowEncoder(api, field, context.version)]
+      const array = new EncodedArray()
+      const encode = rowEncoder(api, field, context.version)
       encoded = array
       add = row => array.push(encode(row))
     },

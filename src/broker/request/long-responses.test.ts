@@ -195,7 +195,8 @@ test('the responses to 2,000 fetches that one record wakes are spread over event
   const broker = await testBroker()
   await broker.storage.add('t')
   const topics = [{ topic: 't', partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1_000 }] }]
-  let [answered, before] = [0, 0]
+  let answered = 0
+  let before = 0
   const fetching = range(2_000).map(async () => {
     const { responses } = await broker.ask(apis.fetch, 6, { maxWaitMs: 10_000, minBytes: 1, topics }, {})
     answered++

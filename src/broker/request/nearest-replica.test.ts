@@ -48,7 +48,8 @@ test('the leader redirects a consumer to the follower in its rack, which then se
   assert.equal(await outcomeAt(all, 2, 'c'), 'NOT_LEADER_OR_FOLLOWER')
   assert.equal(await outcomeAt(all, 2, 'b', { currentLeaderEpoch: 99 }), 'UNKNOWN_LEADER_EPOCH')
   assert.equal(await outcomeAt(all, 2, 'b', { from: 9 }), 'go to 1')
-  const [sinceMs, waiting] = [all.time.monotonicMs(), outcomeAt(all, 2, 'b', { from: 1, maxWaitMs: 20_000 })]
+  const sinceMs = all.time.monotonicMs()
+  const waiting = outcomeAt(all, 2, 'b', { from: 1, maxWaitMs: 20_000 })
   await all.append('k', 'w')
   assert.equal(await waiting, 'records')
   assert.ok(all.time.monotonicMs() - sinceMs < 300)

@@ -6,7 +6,7 @@
  * leader, but franz-go stays with the follower as long as the leader is unchanged.
  */
 import type { NodeId } from '../../base/ids.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { nothingFound, type PartitionRead, type ReadResult, unreadablePartition } from '../records/fetch-read.ts'
@@ -35,7 +35,7 @@ interface Referral {
 /** The leader's side: redirects consumers to followers. */
 export class ReadReplicaSelector {
   readonly #clock: Clock
-  readonly #latest = new WeakMap<ConnectionContext, WeakMap<PartitionStore, Referral>>()
+  readonly #latest = new WeakMap<ConnectionContext, WeakMap<PartitionApi, Referral>>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -64,9 +64,9 @@ export class ReadReplicaSelector {
     })
   }
 
-  #mayRefer(connection: ConnectionContext, partition: PartitionStore, { from, leaderEpoch }: PartitionRead): boolean {
+  #mayRefer(connection: ConnectionContext, partition: PartitionApi, { from, leaderEpoch }: PartitionRead): boolean {
     const nowMs = this.#clock.monotonicMs()
-    const referrals = this.#latest.get(connection) ?? new WeakMap<PartitionStore, Referral>()
+    const referrals = this.#latest.get(connection) ?? new WeakMap<PartitionApi, Referral>()
     this.#latest.set(connection, referrals)
     const last = referrals.get(partition)
     if (last?.leaderEpoch === leaderEpoch) {
@@ -82,7 +82,7 @@ export class ReadReplicaSelector {
  * A diskless partition has no followers, so this returns a node in the consumer's rack that forwards its fetches. Null
  * if the listener or the client id names a zone, which takes precedence over the rack.
  */
-function relayFor(partition: PartitionStore, rack: string, context: RequestContext): NodeId | null {
+function relayFor(partition: PartitionApi, rack: string, context: RequestContext): NodeId | null {
   const isByRack = context.deps.relaying != null && zoneOf(context) === null
   return isByRack ? new ClientZoneView(context, rack).relayOf(partition) : null
 }
@@ -102,7 +102,7 @@ export function followedPartition(
   topic: Topic,
   { partition: index, currentLeaderEpoch }: { readonly partition: number; readonly currentLeaderEpoch: number },
   refusal: KafkaErrorName,
-): PartitionStore | ReadResult {
+): PartitionApi | ReadResult {
   const { storage } = context.deps
   const partition = topic.partitions[index]
   if (partition === undefined || partition.leader === storage.nodeId) return nothingFound(refusal)
@@ -132,7 +132,7 @@ export function orBackToLeader(want: PartitionRead, found: ReadResult, context: 
   return isServed ? found : backToLeader(partition, context)
 }
 
-function backToLeader({ leader }: PartitionStore, { deps: { storage } }: RequestContext): ReadResult {
+function backToLeader({ leader }: PartitionApi, { deps: { storage } }: RequestContext): ReadResult {
   return leader < 0 || leader === storage.nodeId ? nothingFound('NOT_LEADER_OR_FOLLOWER') : referralTo(leader)
 }
 

@@ -7,7 +7,7 @@ import type { NodeId } from '../../base/ids.ts'
 import { hasBrokerRole } from '../../cluster/eligibility.ts'
 import { hostSeen } from '../../cluster/metadata.ts'
 import { addressFor, type SharedListener, sharedBrokerId, sharedListener } from '../../cluster/shared-address.ts'
-import type { ClusterNode, PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { ClusterNode, PartitionApi, Storage } from '../../engine/api/storage.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'
 import { isOfClient, type RequestContext } from './context.ts'
 
@@ -56,7 +56,7 @@ export function takesForwarded(storage: Storage, nodeId: NodeId): boolean {
 }
 
 /** Whether another node leads the partition and accepts forwarded requests. */
-export function hasRemoteLeader(storage: Storage, { leader }: PartitionStore): boolean {
+export function hasRemoteLeader(storage: Storage, { leader }: PartitionApi): boolean {
   return leader !== storage.nodeId && takesForwarded(storage, leader)
 }
 

@@ -17,8 +17,8 @@ import type {
   CreateOutcome,
   Election,
   GrowOutcome,
+  PartitionApi,
   PartitionReassignment,
-  PartitionStore,
   Quorum,
   Storage,
   Topic,
@@ -309,7 +309,7 @@ export class ScriptedNode extends forwarding<Storage>() {
 }
 
 /** A partition from one node's point of view. */
-class ScriptedReplica extends forwarding<PartitionStore>() {
+class ScriptedReplica extends forwarding<PartitionApi>() {
   override readonly isIrreplaceable = false
   readonly #of: TestPartition
   readonly #node: ScriptedNode

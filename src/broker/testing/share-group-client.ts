@@ -1,7 +1,7 @@
 /** Requests to the coordinator of share groups, for tests. */
 import assert from 'node:assert/strict'
 import { offset } from '../../base/ids.ts'
-import type { LoadedQueue, QueueId, QueueStore } from '../../coordinator/groups/share/queue-store.ts'
+import type { LoadedQueue, QueueId, QueueStorage } from '../../coordinator/groups/share/queue-storage.ts'
 import { encodeChange } from '../../queues/encoding.ts'
 import type { QueueStateChange } from '../../queues/types.ts'
 import { apis } from '../../wire/api-keys.ts'
@@ -30,11 +30,11 @@ export interface Owner extends LoadedQueue {
 
 /** Loads a queue as its partition leader would. */
 export async function own(
-  store: QueueStore,
+  queueStorage: QueueStorage,
   id: QueueId,
   { groupId = 'g', start = 0, leaderEpoch = 0 } = {},
 ): Promise<Owner> {
-  const loaded = await store.load(groupId, { ...id, leaderEpoch, start: offset(start) })
+  const loaded = await queueStorage.load(groupId, { ...id, leaderEpoch, start: offset(start) })
   assert.equal(loaded.error, 'NONE')
   const { ownerEpoch } = loaded as LoadedQueue
   let round = 0
@@ -48,7 +48,7 @@ export async function own(
         totals: { dead: 0, expired: 0 },
         ...fields,
       })
-      return (await store.write(groupId, ++round, [{ ...id, ownerEpoch, change }]))[0]!
+      return (await queueStorage.write(groupId, ++round, [{ ...id, ownerEpoch, change }]))[0]!
     },
   }
 }

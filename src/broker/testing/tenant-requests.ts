@@ -44,8 +44,14 @@ const one = <A extends Api>(api: A, body: Draft<A['request']>, version = api.ver
 
 /** Topics have the prefix `ofTopic`. Groups, transactions and users have the prefix `ofRest`. */
 export function requestsAbout(ofTopic: string, topicId: TopicId, ofRest: string): Case[] {
-  const [name, groupId, queue, user] = [`${ofTopic}.topic`, `${ofRest}.group`, `${ofRest}.queue`, `${ofRest}/bob`]
-  const [topic, topicName, partitions, timeoutMs] = [name, name, [0], 1000]
+  const name = `${ofTopic}.topic`
+  const groupId = `${ofRest}.group`
+  const queue = `${ofRest}.queue`
+  const user = `${ofRest}/bob`
+  const topic = name
+  const topicName = name
+  const partitions = [0]
+  const timeoutMs = 1000
   const member = { groupId, memberId: 'm' }
   const worker = { groupId: queue, memberId: 'm' }
   const transactionalId = `${ofRest}.transaction`
@@ -83,7 +89,11 @@ export function requestsAbout(ofTopic: string, topicId: TopicId, ofRest: string)
     one(apis.describeProducers, { topics: indexes }),
     one(apis.createTopics, {
       topics: [`${name}-new`, `dlq.${name}`].map(name => ({
-        ...{ name, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] },
+        name,
+        numPartitions: 1,
+        replicationFactor: 1,
+        assignments: [],
+        configs: [],
       })),
     }),
     one(apis.createPartitions, { topics: [{ name, count: 2, assignments: null }], timeoutMs, validateOnly: false }),
@@ -105,7 +115,9 @@ export function requestsAbout(ofTopic: string, topicId: TopicId, ofRest: string)
     one(apis.consumerGroupHeartbeat, { ...subscribing, memberId: 'n', subscribedTopicRegex: '.*' }),
     one(apis.consumerGroupDescribe, { groupIds: [subscribing.groupId] }),
     one(apis.streamsGroupHeartbeat, {
-      ...{ ...joining, ...tasks, groupId: `${ofRest}.streams` },
+      ...joining,
+      ...tasks,
+      groupId: `${ofRest}.streams`,
       topology: wordCount(`${ofRest}.streams`, name),
     }),
     one(apis.streamsGroupDescribe, { groupIds: [`${ofRest}.streams`] }),
@@ -141,7 +153,10 @@ export function requestsAbout(ofTopic: string, topicId: TopicId, ofRest: string)
     }),
     one(removeScheduleApi, { topic, name: 'tick' }),
     one(linkTopicsApi, {
-      ...{ sourceClusterId: 'source', creates: true, replicationFactor: -1, ownConfigs: [] },
+      sourceClusterId: 'source',
+      creates: true,
+      replicationFactor: -1,
+      ownConfigs: [],
       topics: [{ name: `${name}-copy`, sourceTopicId: topicId, partitions: 1, configs: [] }],
     }),
     one(copyBatchesApi, { partitions: [{ topicId, partition: 0 }] }),
@@ -155,7 +170,9 @@ export function requestsAbout(ofTopic: string, topicId: TopicId, ofRest: string)
     one(
       apis.addPartitionsToTxn,
       {
-        ...{ v3AndBelowTransactionalId: transactionalId, v3AndBelowProducerId: 0, v3AndBelowProducerEpoch: 0 },
+        v3AndBelowTransactionalId: transactionalId,
+        v3AndBelowProducerId: 0,
+        v3AndBelowProducerEpoch: 0,
         v3AndBelowTopics: [{ name, partitions }],
       },
       3,

@@ -18,7 +18,7 @@ import type {
   CreateOutcome,
   FoundRecord,
   GrowOutcome,
-  PartitionStore,
+  PartitionApi,
   ReadOutcome,
   ReadRequest,
   Refused,
@@ -85,7 +85,7 @@ export class TestStorage extends forwarding<Storage>() {
   beforeConfigure: () => unknown = () => {}
   #stall = { until: Promise.resolve() }
   readonly #topics = new WeakMap<Topic, TestTopic>()
-  readonly #partitions = new WeakMap<PartitionStore, TestPartition>()
+  readonly #partitions = new WeakMap<PartitionApi, TestPartition>()
 
   /** `isShared`: the engine holds the only replica for a scripted cluster, so it must not enforce `min.insync.replicas`. */
   static async open(clock: Clock, configs: BrokerConfigs, { isShared = false } = {}): Promise<TestStorage> {
@@ -187,16 +187,16 @@ interface HeldWrite {
   readonly forget: () => void
 }
 
-export class TestPartition extends forwarding<PartitionStore>() {
+export class TestPartition extends forwarding<PartitionApi>() {
   declare leader: NodeId
   declare leaderEpoch: LeaderEpoch
   declare replicas: readonly NodeId[]
   declare inSyncReplicas: readonly NodeId[]
-  declare move: PartitionStore['move']
+  declare move: PartitionApi['move']
   declare isReady: boolean
   declare logStartOffset: Offset
   declare highWatermark: Offset
-  declare tiers: PartitionStore['tiers']
+  declare tiers: PartitionApi['tiers']
   /** Set by a scripted cluster. */
   replicationFactor = 1
   /** If set, appends return this instead of succeeding. */
@@ -229,7 +229,7 @@ export class TestPartition extends forwarding<PartitionStore>() {
   readonly #listeners = new Set<() => void>()
   #held: HeldWrite[] | null = null
 
-  constructor(real: PartitionStore) {
+  constructor(real: PartitionApi) {
     super(real)
     real.onChange(() => this.#notify())
   }
@@ -238,7 +238,7 @@ export class TestPartition extends forwarding<PartitionStore>() {
    * Loses the committed batches from this offset on. No engine does that on request, so the earlier batches are copied
    * to `empty`, a partition of another engine, which takes the place of this one.
    */
-  async loseFrom(from: number, empty: PartitionStore): Promise<void> {
+  async loseFrom(from: number, empty: PartitionApi): Promise<void> {
     const kept = this.batches.filter(({ header }) => header.baseOffset < from)
     for (const { header, bytes } of kept) assert.equal((await empty.append({ header, bytes }, -1)).error, 'NONE')
     this.batches.length = kept.length

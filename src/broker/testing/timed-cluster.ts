@@ -42,7 +42,15 @@ export async function timedCluster(count: number, options: EngineClusterOptions 
     assert.equal(outcome.error, 'NONE')
   }
   return {
-    ...{ cluster, time, events, wait, until, partition, leader, chain, write },
+    cluster,
+    time,
+    events,
+    wait,
+    until,
+    partition,
+    leader,
+    chain,
+    write,
     /** `replicas`: the nodes that it is assigned to, the leader first; or only how many. */
     async create(replicas: readonly number[] | number, configs: Record<string, string> = {}) {
       const placed =
@@ -57,10 +65,10 @@ export async function timedCluster(count: number, options: EngineClusterOptions 
     seal: () => partition(leader()).seal(),
     /** As `key=value`, up to the high watermark. An error ends the list with its name. */
     async read(id = leader()): Promise<string[]> {
-      const store = partition(id)
+      const log = partition(id)
       const found: string[] = []
-      for (let next = store.logStartOffset as Offset; next < store.highWatermark; ) {
-        const { error, records } = await store.read({ from: next, bytesMax: 1000, minOne: true })
+      for (let next = log.logStartOffset as Offset; next < log.highWatermark; ) {
+        const { error, records } = await log.read({ from: next, bytesMax: 1000, minOne: true })
         if (error !== 'NONE') return [...found, error]
         assert.ok(records.length > 0, `there is a batch at offset ${next}`)
         const decoded = await decodeRecords(records, next, inlineCompute, { recordsMax: 1e6, bytesMax: 1e6 })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { AssembledBroker } from '../../assembly/broker.ts'
 import type { Offset } from '../../base/ids.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import { readCommitted, transactionalBatch } from './committed-reader.ts'
 import type { TestClient } from './test-broker.ts'
 
@@ -21,7 +21,7 @@ export class Producers {
   #coordinatorEpoch = 1
 
   /** Tried again until another leader has taken over. */
-  async write(partition: () => PartitionStore, producerId: number): Promise<void> {
+  async write(partition: () => PartitionApi, producerId: number): Promise<void> {
     const baseSequence = this.#sequences.get(producerId) ?? 0
     const values = Array.from({ length: 1 + (this.#count % 3) }, () => `${producerId}:${this.#count++}`)
     const offset = await untilTaken(() =>
@@ -31,14 +31,14 @@ export class Producers {
     this.#open.set(producerId, [...(this.#open.get(producerId) ?? []), { producerId, values, offset }])
   }
 
-  async end(partition: () => PartitionStore, producerId: number, isCommit: boolean): Promise<void> {
+  async end(partition: () => PartitionApi, producerId: number, isCommit: boolean): Promise<void> {
     const marker = { producerId, producerEpoch: 0, coordinatorEpoch: this.#coordinatorEpoch, isCommit }
     await untilTaken(() => partition().appendMarker(marker))
     if (isCommit) this.#committed.push(...(this.#open.get(producerId) ?? []))
     this.#open.delete(producerId)
   }
 
-  async check(client: Pick<TestClient, 'ask'>, partition: PartitionStore, from = 0): Promise<void> {
+  async check(client: Pick<TestClient, 'ask'>, partition: PartitionApi, from = 0): Promise<void> {
     const firsts = [...this.#open.values()].map(([first]) => first!.offset)
     const stable = Math.min(partition.highWatermark, ...firsts)
     assert.equal(partition.lastStableOffset, stable)
@@ -79,7 +79,7 @@ export class Producers {
   }
 }
 
-async function untilTaken(append: () => ReturnType<PartitionStore['append']>): Promise<number> {
+async function untilTaken(append: () => ReturnType<PartitionApi['append']>): Promise<number> {
   for (;;) {
     const outcome = await append()
     if (outcome.error === 'NONE') return outcome.baseOffset

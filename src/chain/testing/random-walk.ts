@@ -12,7 +12,7 @@ import type { Acks, ChainEffect } from '../events.ts'
 import { producerOf, readLimit } from '../queries.ts'
 import { isReleased, isUploaded, type SealReason, unsealed } from '../segment.ts'
 import { checkLocal } from './local-invariants.ts'
-import type { MemoryStore } from './memory-store.ts'
+import type { MemoryStorage } from './memory-storage.ts'
 import { partition, ScriptWorld } from './script-world.ts'
 
 export interface WalkOptions {
@@ -149,7 +149,7 @@ export class Walk {
   #cool(id: number): void {
     const { record } = this.world
     const segment = record?.chain[this.#below(record.chain.length)]
-    if (segment !== undefined) this.world.node(id).store.cool(segment.id)
+    if (segment !== undefined) this.world.node(id).storage.cool(segment.id)
   }
 
   #trim(): void {
@@ -174,8 +174,8 @@ export class Walk {
       this.#count('releases')
       return
     }
-    const holders = (segment.complete ?? []).map(nodeId => this.world.node(Number(nodeId)).store)
-    const source = holders.find(store => store.batches(id).at(-1)?.end === end)
+    const holders = (segment.complete ?? []).map(nodeId => this.world.node(Number(nodeId)).storage)
+    const source = holders.find(storage => storage.batches(id).at(-1)?.end === end)
     if (source === undefined) return
     this.#uploaded.set(id, contentsOf(source, id))
     const range = { object: 'p1-1-1', position: 0, length: 1, crc: checksum, base, end, etag: '' }
@@ -347,12 +347,12 @@ export class Walk {
   #checkReaders(): void {
     const { record } = this.world
     if (record === null) return
-    for (const { chain, store } of this.world.nodes.values()) {
+    for (const { chain, storage } of this.world.nodes.values()) {
       if (chain === null) continue
       for (const segment of record.chain.slice(-2)) {
         const limit = readLimit(chain, partition, segment.base)
         if (limit.kind !== 'here' || limit.segment !== segment.id) continue
-        for (const batch of store.batches(segment.id)) {
+        for (const batch of storage.batches(segment.id)) {
           if (batch.end > limit.end) break
           const seen = this.#seen.get(batch.base)
           invariant(seen === undefined || seen === batch.crc, `offset ${batch.base} was read with other bytes before`)
@@ -461,7 +461,7 @@ export class Walk {
       let longest = isUploaded(segment) ? (this.#uploaded.get(segment.id) ?? new Map<number, number>()) : new Map()
       if (isReleased(segment)) this.#checkReleased(segment.id)
       for (const nodeId of holders) {
-        const mine = contentsOf(this.world.node(Number(nodeId)).store, segment.id)
+        const mine = contentsOf(this.world.node(Number(nodeId)).storage, segment.id)
         if (mine.size > longest.size) longest = mine
         if (segment.state === 'sealed') this.#checkComplete(segment, Number(nodeId))
       }
@@ -489,8 +489,10 @@ export class Walk {
     const { record } = this.world
     let start = -1
     for (const segment of record!.chain) {
-      const holders = (segment.complete ?? [segment.writer]).map(nodeId => this.world.node(Number(nodeId)).store)
-      const whole = holders.find(store => segment.end === null || store.batches(segment.id).at(-1)?.end === segment.end)
+      const holders = (segment.complete ?? [segment.writer]).map(nodeId => this.world.node(Number(nodeId)).storage)
+      const whole = holders.find(
+        storage => segment.end === null || storage.batches(segment.id).at(-1)?.end === segment.end,
+      )
       for (const { base, producerId, transaction = null } of whole?.batches(segment.id) ?? []) {
         if (producerId !== 3) continue
         if (transaction === 'records' && start < 0) start = base
@@ -518,8 +520,8 @@ export class Walk {
     segment: { readonly id: number; readonly end: Offset | null; readonly checksum: number },
     nodeId: number,
   ): void {
-    const { store } = this.world.node(nodeId)
-    const facts = store.summary(segment.id as never, segment.end as Offset)
+    const { storage } = this.world.node(nodeId)
+    const facts = storage.summary(segment.id as never, segment.end as Offset)
     invariant(
       facts?.checksum === segment.checksum,
       `the complete copy of s${segment.id} at ${nodeId} is what the record says`,
@@ -529,5 +531,5 @@ export class Walk {
 
 const isMarker = (part: TransactionPart) => part !== null && part !== 'records'
 
-const contentsOf = (store: MemoryStore, id: SegmentId) =>
-  new Map(store.batches(id).map(({ base, crc }) => [base as number, crc]))
+const contentsOf = (storage: MemoryStorage, id: SegmentId) =>
+  new Map(storage.batches(id).map(({ base, crc }) => [base as number, crc]))

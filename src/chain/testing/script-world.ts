@@ -25,7 +25,7 @@ import {
 } from '../segment.ts'
 import { type ChainSettings, chainSettings } from '../settings.ts'
 import { lendMessage, messageKept, recordKept } from './lent-batches.ts'
-import { MemoryStore } from './memory-store.ts'
+import { MemoryStorage } from './memory-storage.ts'
 import { effectText, eventText } from './trace.ts'
 
 export const partition: PartitionId = { topicId: '7'.padStart(32, '0') as TopicId, index: 0 }
@@ -45,7 +45,7 @@ interface Pending {
 export interface ScriptNode {
   peer: Peer
   chain: Chain | null
-  store: MemoryStore
+  storage: MemoryStorage
   version: number
   nowMs: number
   proposals: Pending[]
@@ -90,11 +90,11 @@ export class ScriptWorld {
   addNodes(count: number): void {
     for (let id = 1; id <= count; id++) {
       const peer: Peer = { nodeId: id as NodeId, diskId: `d${id}` as DiskId, incarnation: 1 }
-      const store = new MemoryStore()
+      const storage = new MemoryStorage()
       this.nodes.set(peer.nodeId, {
         peer,
-        chain: this.#boot(peer, store, false),
-        store,
+        chain: this.#boot(peer, storage, false),
+        storage,
         version: 0,
         nowMs: 0,
         proposals: [],
@@ -102,8 +102,8 @@ export class ScriptWorld {
     }
   }
 
-  #boot(self: Peer, store: MemoryStore, mayHaveLost: boolean, isRestored = false): Chain {
-    return createChain({ self, settings: this.settings, restored: store.restored(), mayHaveLost, isRestored })
+  #boot(self: Peer, storage: MemoryStorage, mayHaveLost: boolean, isRestored = false): Chain {
+    return createChain({ self, settings: this.settings, restored: storage.restored(), mayHaveLost, isRestored })
   }
 
   crash(id: number): void {
@@ -132,12 +132,12 @@ export class ScriptWorld {
     const node = this.node(id)
     const { nodeId, diskId, incarnation } = node.peer
     node.peer = { nodeId, diskId: (options.isWiped ? `${diskId}'` : diskId) as DiskId, incarnation: incarnation + 1 }
-    node.store = options.isWiped ? new MemoryStore() : node.store.crashed(options)
+    node.storage = options.isWiped ? new MemoryStorage() : node.storage.crashed(options)
     const mayHaveLost = options.standing === 'dirty' || options.isUnsynced === true
-    node.chain = this.#boot(node.peer, node.store, mayHaveLost, options.isRestored)
+    node.chain = this.#boot(node.peer, node.storage, mayHaveLost, options.isRestored)
     node.version = 0
     if (options.isResumed === true) this.#resume(node.peer)
-    if (options.isCold === true) for (const { segment } of node.store.restored()) node.store.cool(segment)
+    if (options.isCold === true) for (const { segment } of node.storage.restored()) node.storage.cool(segment)
     if (this.versions.length > 0 && options.isEarly !== true) this.learn(id)
   }
 
@@ -151,11 +151,11 @@ export class ScriptWorld {
     const node = this.node(id)
     if (node.chain === null) return
     if (!isQuiet(event)) this.out.push(`${id} <- ${eventText(this, event)}`)
-    const { chain, store } = node
+    const { chain, storage } = node
     const effects = step(
       chain,
       event,
-      store.asked(segment => commitAsWriter(chain, segment)),
+      storage.asked(segment => commitAsWriter(chain, segment)),
     )
     for (const effect of effects) this.#perform(id, node, effect)
   }
@@ -163,7 +163,7 @@ export class ScriptWorld {
   #perform(id: number, node: ScriptNode, effect: ChainEffect): void {
     this.out.push(`${id}: ${effectText(this, effect)}`)
     this.onEffect(id, effect)
-    if (effect.do === 'write') node.store.write(effect.write, recordKept(effect.record))
+    if (effect.do === 'write') node.storage.write(effect.write, recordKept(effect.record))
     if (effect.do === 'send') this.net.push({ from: node.peer, to: effect.to, message: messageKept(effect.message) })
     if (effect.do === 'propose') {
       const known = node.proposals.find(({ proposal }) => proposal === effect.proposal)
@@ -180,9 +180,9 @@ export class ScriptWorld {
 
   sync(id: number, count = Number.POSITIVE_INFINITY): boolean {
     const node = this.node(id)
-    if (node.chain === null || node.store.pending.length === 0) return false
-    const writes = Math.min(count, node.store.pending.length)
-    const write = node.store.sync(writes)
+    if (node.chain === null || node.storage.pending.length === 0) return false
+    const writes = Math.min(count, node.storage.pending.length)
+    const write = node.storage.sync(writes)
     this.out.push(`${id} <- durable ${write}`)
     this.feed(id, { type: 'durable', write })
     return true
@@ -190,7 +190,7 @@ export class ScriptWorld {
 
   /** As a driver does with flush=relaxed: batches are written, and their sync is still to come. */
   write(id: number, count = Number.POSITIVE_INFINITY): void {
-    for (const { record } of this.node(id).store.pending.slice(0, count)) {
+    for (const { record } of this.node(id).storage.pending.slice(0, count)) {
       if (record.kind !== 'batch') continue
       this.feed(id, { type: 'written', segment: record.segment, end: record.batch.end })
     }
@@ -199,7 +199,7 @@ export class ScriptWorld {
   /** What was asked for and not in memory is there now. */
   load(id: number): boolean {
     let isLoaded = false
-    for (const segment of this.node(id).store.load()) {
+    for (const segment of this.node(id).storage.load()) {
       this.feed(id, { type: 'loaded', segment })
       isLoaded = true
     }

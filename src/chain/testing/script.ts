@@ -159,24 +159,24 @@ const commands: Readonly<Record<string, (world: ScriptWorld, words: Words, line:
    * cool 1 segment=1: what is held of it leaves memory; load 1: what was asked for since is there; load 1 all: and what is asked for when
    * it is, until nothing is.
    */
-  cool: (world, words) => world.node(Number(words.plain[1])).store.cool(words.number('segment') as SegmentId),
+  cool: (world, words) => world.node(Number(words.plain[1])).storage.cool(words.number('segment') as SegmentId),
   load: (world, words) => {
     for (const id of words.nodes(world)) while (world.load(id) && words.has('all'));
   },
   /** full 2: it has no room for what others write; full 2 not: it has again; full 2 known: and all have heard that its disk is full. */
   full: (world, words) => {
     const id = Number(words.plain[1])
-    world.node(id).store.isFull = !words.has('not')
+    world.node(id).storage.isFull = !words.has('not')
     if (!words.has('known')) return
     for (const other of world.nodes.keys()) world.feed(other, { type: 'full', nodes: [id as NodeId] })
   },
   /** room 2 bytes=150: it has so much room for what others write. */
   room: (world, words) => {
-    world.node(Number(words.plain[1])).store.roomBytes = words.number('bytes')
+    world.node(Number(words.plain[1])).storage.roomBytes = words.number('bytes')
   },
   /** stuck 1 bytes=250: so much of what it writes may wait for others that are silent. */
   stuck: (world, words) => {
-    world.node(Number(words.plain[1])).store.stuckBytesMax = words.number('bytes')
+    world.node(Number(words.plain[1])).storage.stuckBytesMax = words.number('bytes')
   },
   /** deliver, deliver to=2 from=1 type=append: what is on its way and matches. `again`: and leaves it on its way. */
   deliver: (world, words) => void world.deliver(matching(words), words.has('again')),
@@ -290,7 +290,7 @@ const commands: Readonly<Record<string, (world: ScriptWorld, words: Words, line:
   rot: (world, words) =>
     world
       .node(Number(words.plain[1]))
-      .store.rot(words.number('segment') as SegmentId, words.number('offset') as Offset),
+      .storage.rot(words.number('segment') as SegmentId, words.number('offset') as Offset),
   /** read 2 offset=0: who serves it, and how far. */
   read: (world, words) => {
     for (const id of words.nodes(world)) {
@@ -330,7 +330,8 @@ const commands: Readonly<Record<string, (world: ScriptWorld, words: Words, line:
 const raisedMarker = { isCommit: true, coordinatorEpoch: 1, isAboveRecords: true } as const
 
 function matching(words: Words): (parcel: Parcel) => boolean {
-  const [to, from] = [words.ids('to'), words.ids('from')]
+  const to = words.ids('to')
+  const from = words.ids('from')
   const type = words.text('type', '')
   return parcel =>
     (to.length === 0 || to.includes(parcel.to)) &&

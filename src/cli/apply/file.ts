@@ -2,7 +2,8 @@
 
 import { resolve } from 'node:path'
 import { exitCodes } from '../../base/errors.ts'
-import { checkTopicConfigs, topicDefinition } from '../../config/configs.ts'
+import { topicDefinition } from '../../config/config-definitions.ts'
+import { checkTopicConfigs } from '../../config/configs.ts'
 import { collisionKey, newTopicNameProblem } from '../../config/topic-names.ts'
 import { type Acl, everywhere } from '../../security/acl.ts'
 import { aclsOf, namedIn, operationOf, writtenOperations } from '../../security/acl-spec.ts'

@@ -1,6 +1,6 @@
 /** The kinds of change that can lose records or lock clients out. `tidelog apply` makes them only with `--allow`. */
-import { listItems } from '../../config/configs.ts'
-import type { TopicConfigName } from '../../config/topic-config-table.ts'
+import { listItems } from '../../config/config-values.ts'
+import type { TopicConfigName } from '../../config/topic-config-list.ts'
 
 export const risks = [
   'less-retention',

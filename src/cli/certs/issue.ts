@@ -28,7 +28,8 @@ export async function issueFor(
   const issued = issue({ name, hosts: reachedAs(hosts), ...validityFor(days) }, authority)
   const file = name.replaceAll(':', '-')
   await writeIssued(dir, file, issued)
-  const [certificate, key] = [join(dir, `${file}.pem`), join(dir, `${file}.key`)]
+  const certificate = join(dir, `${file}.pem`)
+  const key = join(dir, `${file}.key`)
   const until = new Date(validityFor(days).toMs).toISOString().slice(0, 10)
   process.stdout.write(`${certificate} and ${key} are valid until ${until}\n`)
   if (hosts.length === 0) return

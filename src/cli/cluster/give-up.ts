@@ -81,7 +81,8 @@ export async function giveUp(flags: Flags): Promise<void> {
 
 /** Advice to the operator for a range that this call cannot give up. */
 function nextStep({ topic, partition, end, corrupt }: Row): string {
-  const [name, flags] = [`${topic}-${partition}`, `--topic ${topic} --partition ${partition}`]
+  const name = `${topic}-${partition}`
+  const flags = `--topic ${topic} --partition ${partition}`
   if (!corrupt) return printable(`the open segment of ${name} is lost; run tidelog cluster recover ${flags}`)
   const first = end === null ? 'restart its node to seal it, then ' : ''
   return printable(`a segment of ${name} is corrupt; ${first}run tidelog cluster give-up ${flags}`)

@@ -51,7 +51,8 @@ const isOver = ({ state, isRemovable }: Status) => isRemovable || state === 'rem
 
 async function follow(flags: Flags, begun: Status, waitMs: number): Promise<Status> {
   const endMs = performance.now() + waitMs
-  let [status, heardMs] = [begun, performance.now()]
+  let status = begun
+  let heardMs = performance.now()
   let told = { line: '', atMs: Number.NEGATIVE_INFINITY }
   while (!isOver(status) && performance.now() < endMs) {
     const line = textOf(status)

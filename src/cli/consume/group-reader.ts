@@ -96,7 +96,10 @@ class GroupReader {
   async run(): Promise<void> {
     const { group, signal } = this.#options
     const member = toolMember(this.#client, {
-      ...{ group, topic: this.#topic, sessionTimeoutMs, reporter: this.#reporter },
+      group,
+      topic: this.#topic,
+      sessionTimeoutMs,
+      reporter: this.#reporter,
       onFatal: error => this.#failed.abort(error),
     })
     const stopping = AbortSignal.any([signal, this.#failed.signal])
@@ -174,7 +177,8 @@ class GroupReader {
       if (error instanceof OutputClosed) this.#writes = this.#writes.filter(({ atMs }) => atMs <= beganMs - unreadMs)
       throw error
     })
-    const [last, nowMs] = [records[result.count - 1], performance.now()]
+    const last = records[result.count - 1]
+    const nowMs = performance.now()
     if (last !== undefined) {
       this.#printed.set(last.partition, last.offset + 1)
       this.#writes.push({ atMs: nowMs, partition: last.partition, offset: last.offset + 1 })

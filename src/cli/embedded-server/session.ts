@@ -186,7 +186,8 @@ export class TestSession implements AsyncDisposable {
 
 /** A value of `configs` that is no object stays, so that the broker refuses it. */
 function merged(first: Options, second: Options): Options {
-  const [some, more] = [first['configs'], second['configs']]
+  const some = first['configs']
+  const more = second['configs']
   const hasBoth = typeof some === 'object' && typeof more === 'object'
   return { ...first, ...second, ...(hasBoth && { configs: { ...some, ...more } }) }
 }

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { after, before, describe, it } from 'node:test'
 import type { TopicId } from '../../base/ids.ts'
 import { ropeOf } from '../../base/rope.ts'
-import { identityTable } from '../../cluster/identity.ts'
+import { identitySchema } from '../../cluster/identity.ts'
 import { encodeWhole } from '../../log/disk/whole-file.ts'
 import {
   addEntryChecksum,
@@ -300,7 +300,7 @@ describe('inspecting a checkpoint or identity file', () => {
     const slotOf = (generation: number) => {
       const id = 'ab'.repeat(16)
       const value = { generation, clusterId: id, nodeId: 1, diskId: id, confirmed: 1, attempted: 1 }
-      const whole = Buffer.concat(encodeWhole(identityTable, value as never))
+      const whole = Buffer.concat(encodeWhole(identitySchema, value as never))
       const slot = Buffer.alloc(512)
       slot.writeUInt16BE(whole.length, 0)
       whole.copy(slot, 2)

@@ -3,7 +3,7 @@
  * and each of the two slots in `identity`.
  */
 import { TidelogError } from '../../base/errors.ts'
-import { identityTable } from '../../cluster/identity.ts'
+import { identitySchema } from '../../cluster/identity.ts'
 import { fromFile, metadataFile, metadataState } from '../../cluster/snapshot.ts'
 import { decodeOrThrowCorrupt, decodeWhole } from '../../log/disk/whole-file.ts'
 import { checkpointTable } from '../../log/segments/checkpoint.ts'
@@ -24,7 +24,7 @@ export function* readIdentity(source: InspectedFile): Generator<Finding> {
   for (const slot of [0, 1]) {
     const at = slot * identitySlotBytes
     const length = bytes.length < at + identitySlotBytes ? 0 : bytes.readUInt16BE(at)
-    const read = decoded(identityTable, bytes.subarray(at + 2, at + 2 + length), `slot ${slot}`)
+    const read = decoded(identitySchema, bytes.subarray(at + 2, at + 2 + length), `slot ${slot}`)
     if (read instanceof TidelogError) yield problem(at, read.message)
     else copies.push({ generation: (read as { generation: number }).generation, slot, value: read })
   }

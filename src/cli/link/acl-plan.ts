@@ -42,7 +42,8 @@ export async function planAcls(
   target: RemoteCluster,
   hasPrincipal: (principal: string) => boolean,
 ): Promise<AclPlan> {
-  const [all, here] = [await aclsAt(source), await aclsAt(target)]
+  const all = await aclsAt(source)
+  const here = await aclsAt(target)
   const hasAny = all.some(({ principal }) => hasPrincipal(principal))
   const isChosen = (acl: Acl) => hasPrincipal(acl.principal) || (hasAny && isDeny(acl) && acl.principal === 'User:*')
   const hasHosts = all.some(acl => isChosen(acl) && acl.host !== everywhere)
@@ -101,8 +102,13 @@ export async function createAcls(target: RemoteCluster, acls: readonly Acl[]): P
 
 async function aclsAt(cluster: RemoteCluster): Promise<Acl[]> {
   const response = await cluster.ask(null, apis.describeAcls, {
-    ...{ resourceTypeFilter: any, patternTypeFilter: any, operation: any, permissionType: any },
-    ...{ resourceNameFilter: null, principalFilter: null, hostFilter: null },
+    resourceTypeFilter: any,
+    patternTypeFilter: any,
+    operation: any,
+    permissionType: any,
+    resourceNameFilter: null,
+    principalFilter: null,
+    hostFilter: null,
   })
   if (response.errorCode !== 0) throw new AclRefusal(`${cluster.name} does not list its ACLs`, response)
   const all = response.resources.flatMap(({ acls, ...resource }) =>

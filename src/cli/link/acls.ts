@@ -18,7 +18,8 @@ interface AclFlags extends SourceFlags, OutputFlags {
 const namesMax = 10
 
 export async function copyAcls(flags: AclFlags): Promise<void> {
-  const [source, target] = [sourceOf(flags), targetOf(flags)]
+  const source = sourceOf(flags)
+  const target = targetOf(flags)
   const hasPrincipal = matcherOf('--principals', flags.principals)
   const { missing, unsupported, onlyHere, forAll, present, warning } = await planAcls(
     source,

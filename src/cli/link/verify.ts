@@ -19,10 +19,12 @@ const labels = { different: 'differs', unknown: 'not compared', note: 'note' }
 const logMs = 10_000
 
 export async function verifyTopics(flags: VerifyFlags): Promise<void> {
-  const [source, target] = [sourceOf(flags), targetOf(flags)]
+  const source = sourceOf(flags)
+  const target = targetOf(flags)
   using line = new ProgressLine()
   const found = { different: 0, unknown: 0, note: 0 }
-  let [bytes, loggedMs] = [0, clock.monotonicMs()]
+  let bytes = 0
+  let loggedMs = clock.monotonicMs()
   let printing: Promise<unknown> | undefined
   // The exit code must tell the result, even if standard output is closed.
   const print = (text: string) => {
@@ -36,7 +38,11 @@ export async function verifyTopics(flags: VerifyFlags): Promise<void> {
     note(text)
   }
   const verification = new Verification({
-    ...{ source, target, clock, codecs: messageCodecs, timeoutMs: flags.timeout },
+    source,
+    target,
+    clock,
+    codecs: messageCodecs,
+    timeoutMs: flags.timeout,
     hasTopic: topicMatcher(flags),
     hasGroup: matcherOf('--groups', flags.groups),
     ignoredConfigs: flags.ignoreConfig ?? [],

@@ -13,7 +13,8 @@ import { CliError } from '../terminal/failure.ts'
 import { note } from '../terminal/output.ts'
 
 export async function moveJournals(flags: { readonly dataDir: string; readonly to: string }): Promise<void> {
-  const [dataDir, to] = [resolve(flags.dataDir), resolve(flags.to)]
+  const dataDir = resolve(flags.dataDir)
+  const to = resolve(flags.to)
   const names = await namesIn(dataDir)
   if (!names.includes('identity')) throw new CliError(exitCodes.config, `${dataDir} is not a data directory`)
   const shards = Math.max(...names.map(name => shardsWith(name) ?? 1))

@@ -39,7 +39,8 @@ export function recordOfJson(json: unknown): JsonRecord {
 }
 
 function bytesIn(fields: Fields, name: 'key' | 'value'): Buffer | null {
-  const [text = null, base64 = null] = [fields[name], fields[`${name}Base64`]]
+  const text = fields[name] ?? null
+  const base64 = fields[`${name}Base64`] ?? null
   if (base64 === null && (text === null || typeof text === 'string')) return text === null ? null : Buffer.from(text)
   if (base64 === null)
     throw wrongUse(`${name} must be a string or null; give JSON as a string, and bytes in ${name}Base64.`)

@@ -145,7 +145,8 @@ export class BatchSender implements Disposable {
   }
 
   #count(places: readonly Appended[]): void {
-    const [first, last] = [places[0], places.at(-1)]
+    const first = places[0]
+    const last = places.at(-1)
     if (first === undefined || last === undefined) return
     const { partition, offset } = first
     this.#offsets.set(partition, { first: this.#offsets.get(partition)?.first ?? offset, last: last.offset })

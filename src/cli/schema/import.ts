@@ -93,7 +93,8 @@ export async function importSchemas(flags: ImportFlags): Promise<void> {
 }
 
 async function copyLevel(addresses: readonly Address[], subject: string, { levels, isApicurio }: SourceContents) {
-  const [compatibility, inherited] = [levels.get(subject), levels.get('')]
+  const compatibility = levels.get(subject)
+  const inherited = levels.get('')
   if (compatibility !== null)
     return askRegistry(
       addresses,

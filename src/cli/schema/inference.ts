@@ -39,7 +39,8 @@ function widestDraft(without: (omitted: ReadonlySet<Place>) => Draft): Draft {
   if (fits(whole, 0)) return whole
   const ranked = whole.properties.toSorted(([, a], [, b]) => b - a).map(([place]) => place)
   const withFirst = (count: number) => without(new Set(ranked.slice(count)))
-  let [fitting, tooMany] = [0, ranked.length]
+  let fitting = 0
+  let tooMany = ranked.length
   while (tooMany - fitting > 1) {
     const middle = (fitting + tooMany) >> 1
     if (fits(withFirst(middle), spareColumns)) fitting = middle

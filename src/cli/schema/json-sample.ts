@@ -18,7 +18,12 @@ import { utc } from '../../formats/tables/decoders/times.ts'
 import type { SchemaSource } from '../../io/schemas.ts'
 
 const noCounts = {
-  ...{ null: 0, boolean: 0, number: 0, string: 0, array: 0, object: 0 },
+  null: 0,
+  boolean: 0,
+  number: 0,
+  string: 0,
+  array: 0,
+  object: 0,
   /** Arrays and objects without members. */
   empty: 0,
   /** Numbers that are written with more than digits. */

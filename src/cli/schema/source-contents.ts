@@ -75,7 +75,8 @@ async function readVersions(source: SourceRegistry, subject: string, { versions,
   const { items: all } = await source.list<number>(`${base}?deleted=true`)
   const live = new Set((await source.list<number>(base, true)).items)
   if (all.length === cuts.versions) {
-    const [last, { version }] = [Math.max(...all), fieldsOf(await source.get(`${base}/latest`, true))]
+    const last = Math.max(...all)
+    const { version } = fieldsOf(await source.get(`${base}/latest`, true))
     if (Number(version) > last)
       gaps.set(`any version of ${subject} after ${last}`, `The source's list ends there, and its latest is ${version}.`)
   }

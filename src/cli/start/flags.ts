@@ -1,6 +1,6 @@
 /** The flags of `tidelog start`. They need the broker's settings and configs, which no other command should load. */
 import { type Command, Option } from 'commander'
-import { type OptionDefinition, optionTable, settingsHelp } from '../../server/settings/settings.ts'
+import { type OptionDefinition, optionList, settingsHelp } from '../../server/settings/settings.ts'
 import { warnOfDroppedValues } from '../terminal/repeated-options.ts'
 import { collect } from '../terminal/values.ts'
 
@@ -18,7 +18,7 @@ export function defineFlags(command: Command, action: Start): void {
     .allowExcessArguments(false)
     .addHelpText('after', settingsHelp)
     .action(() => action(flags, warnings))
-  for (const option of optionTable as readonly OptionDefinition[]) {
+  for (const option of optionList as readonly OptionDefinition[]) {
     if (option.isSecret === true) continue
     command.addOption(flagOf(option).helpGroup(commonOptions.includes(option.name) ? 'Common options:' : 'Options:'))
     command.on(`option:${option.name}`, (text: string | null) => {

@@ -4,8 +4,10 @@ import { ManualClock } from '../../io/testing/clock.ts'
 import { graceMs, watchStart } from './overdue.ts'
 
 function watched() {
-  const [starting, stopped] = [Promise.withResolvers<string>(), Promise.withResolvers<void>()]
-  const [clock, onOverdue] = [new ManualClock(), mock.fn()]
+  const starting = Promise.withResolvers<string>()
+  const stopped = Promise.withResolvers<void>()
+  const clock = new ManualClock()
+  const onOverdue = mock.fn()
   return {
     starting,
     stopped,

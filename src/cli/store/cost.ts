@@ -129,7 +129,8 @@ export function sharedRows(
   requests: readonly { readonly purpose: string; readonly perDay: number; readonly dollarsPerDay: number }[],
 ): Row[] {
   const journals = requests.filter(({ purpose }) => purpose === 'journal')
-  const [perDay, dollars] = [sumOf(journals, 'perDay'), sumOf(journals, 'dollarsPerDay')]
+  const perDay = sumOf(journals, 'perDay')
+  const dollars = sumOf(journals, 'dollarsPerDay')
   const rest = {
     requests: Math.max(0, others.requestsPerDay - perDay),
     dollars: Math.max(0, others.dollarsPerDay - dollars),

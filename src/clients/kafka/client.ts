@@ -213,7 +213,10 @@ export class KafkaClient implements Kafka {
     if (this.#closing !== null) throw closedError()
     const reporter = new Reporter(cluster.host, settings.onError ?? cluster.settings.onError, cluster.settings.logger)
     const consumer = new GroupConsumer({
-      ...{ cluster, reporter, settings, handler },
+      cluster,
+      reporter,
+      settings,
+      handler,
       subscription: new Subscription(cluster, wanted, settings.deadLetters),
       formatOf: topic => (sourceOf(topic) as Source).formatOf(topic),
       transactor: settings.transactional ? this.#needTransactor() : null,

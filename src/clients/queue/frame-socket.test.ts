@@ -67,7 +67,9 @@ describe("the queue client's multiplexed connection", () => {
   it('still returns a response just after a cancellation, and takes no new requests if none arrives', async () => {
     const { socket, clock, frames, send, respond } = open()
     const wait = new AbortController()
-    const [crossed, silent, other] = [send({ signal: wait.signal }), send({ signal: wait.signal }), send()]
+    const crossed = send({ signal: wait.signal })
+    const silent = send({ signal: wait.signal })
+    const other = send()
     wait.abort()
     respond(1)
     clock.advance(1_100)

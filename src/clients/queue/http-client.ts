@@ -193,7 +193,8 @@ function exchange(
       response.on('data', chunk => chunks.push(chunk))
       response.on('end', () => {
         finish()
-        const [status, body] = [response.statusCode ?? 0, jsonIn(chunks)]
+        const status = response.statusCode ?? 0
+        const body = jsonIn(chunks)
         if (status === 200 ? body !== null : isProblem(body)) resolve({ status, body })
         else reject(notTidelog(status, url))
       })

@@ -231,7 +231,8 @@ describe('a queue worker', () => {
     const reasons: string[] = []
     const handler = ({ signal }: Job<unknown>) =>
       new Promise((_, reject) => signal.addEventListener('abort', () => reject(reasons.push(signal.reason.message))))
-    const [aborted, stopped] = [queue.work(handler, { signal: controller.signal }), queue.work(handler)]
+    const aborted = queue.work(handler, { signal: controller.signal })
+    const stopped = queue.work(handler)
     ;(await next(takes)).resolve([delivery(0), delivery(1)])
     await pass()
     controller.abort(new Error('SIGTERM'))

@@ -318,7 +318,8 @@ export class RunningWorker<T> implements Worker {
     for (let started = 0, rounds = 0; started < locks.length; rounds++) {
       const { lockMs } = locks[started] as JobLock
       if (rounds > 0) await this.#source.locks.catchUp(Math.min(lockMs / 4, 1_000))
-      const [beganMs, first] = [clock.monotonicMs(), started]
+      const beganMs = clock.monotonicMs()
+      const first = started
       const startNext = () => {
         // The first job after `catchUp` tolerates more blocking, or other code that blocks could keep it from ever
         // starting.

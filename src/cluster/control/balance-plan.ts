@@ -48,7 +48,8 @@ export const bytesTolerance = (mean: number) => Math.max(offShare * mean, offByt
 /** Whether the per-node counts of writers, or of replicas, are out of balance. */
 export function isUneven(counts: readonly number[]): boolean {
   const mean = meanOf(counts)
-  const [least, most] = [Math.min(...counts), Math.max(...counts)]
+  const least = Math.min(...counts)
+  const most = Math.max(...counts)
   return most - least >= 2 && Math.max(most - mean, mean - least) > offShare * mean
 }
 
@@ -168,7 +169,8 @@ const bytesAt = ({ movable }: Writer, at: number) => movable[at]?.bytes ?? 0
  * is none.
  */
 function firstWithin({ movable }: Writer, bytesMax: number): number {
-  let [low, high] = [0, movable.length]
+  let low = 0
+  let high = movable.length
   while (low < high) {
     const middle = (low + high) >>> 1
     if ((movable[middle] as WrittenPartition).bytes > bytesMax) low = middle + 1

@@ -399,6 +399,7 @@ function evensReplicas({ loads }: Round, segment: Segment, next: Placement): boo
     own.replicas
       .filter(({ nodeId }) => !other.replicas.some(replica => replica.nodeId === nodeId))
       .map(({ nodeId }) => loadOf(loads, nodeId).copies)
-  const [gaining, losing] = [only(next, segment), only(segment, next)]
+  const gaining = only(next, segment)
+  const losing = only(segment, next)
   return gaining.length > 0 && meanOf(gaining) + 1 < meanOf(losing)
 }

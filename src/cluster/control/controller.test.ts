@@ -138,7 +138,8 @@ describe('a node that cannot reach any complete replica of the last sealed segme
   function cutOff(isWriter: boolean): { orders: string; writer: number; follower: number } {
     start(['', '', '', ''])
     const { partition, writer, others } = topic()
-    const [follower, nodeId] = [others[0]!, isWriter ? writer : others[0]!]
+    const follower = others[0]!
+    const nodeId = isWriter ? writer : others[0]!
     const complete = [writer, ...others].filter(one => one !== nodeId).map(node)
     cluster.roll(partition, complete)
     cuts.set(nodeId, complete)

@@ -77,7 +77,7 @@ const ledBackMax = 100
 /** How many deleted topics are purged in one round. */
 const purgedMax = 64
 
-interface Recovery {
+interface SegmentRecovery {
   readonly partition: PartitionId
   readonly segment: SegmentId
   readonly recoverer: NodeId
@@ -88,7 +88,7 @@ interface Recovery {
 
 export interface Controller {
   readonly settings: ControllerSettings
-  readonly recoveries: Map<PartitionKey, Recovery>
+  readonly recoveries: Map<PartitionKey, SegmentRecovery>
   /**
    * When the controller last issued each order or metadata command, keyed by a description. Limits how often they are
    * repeated.
@@ -431,7 +431,7 @@ function recover(controller: Controller, round: Round, id: PartitionId, record: 
 function isOverdue(
   { recoveredMs, settings }: Controller,
   round: Round,
-  { recoverer, sinceMs }: Recovery,
+  { recoverer, sinceMs }: SegmentRecovery,
   waitsMs: number,
 ): boolean {
   return (
@@ -440,7 +440,7 @@ function isOverdue(
   )
 }
 
-function isSameIncarnation({ metadata, isLive }: Round, { recoverer, incarnation }: Recovery): boolean {
+function isSameIncarnation({ metadata, isLive }: Round, { recoverer, incarnation }: SegmentRecovery): boolean {
   return isLive(recoverer) && metadata.nodes.get(recoverer)?.incarnation === incarnation
 }
 

@@ -219,7 +219,8 @@ describe('a lease', () => {
             }
             for (const effect of holderStep(holder, { type: 'tick', nowMs: holderClock(realMs) })) {
               if (effect.do !== 'renew' || realMs > 5000 + silence) continue
-              const [there, back] = [delays[realMs % 60] ?? 0, delays[(realMs + 7) % 60] ?? 0]
+              const there = delays[realMs % 60] ?? 0
+              const back = delays[(realMs + 7) % 60] ?? 0
               arriving.push({
                 atMs: realMs + there,
                 run: nowMs => {

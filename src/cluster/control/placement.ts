@@ -286,13 +286,17 @@ function chooseSteadyReplicas(
     while (chosen.length < Math.min(replicas, nodes.length)) chosen.push(chooseReplica(nodes, chosen))
     return chosen
   }
-  let [left, chosen] = [candidates, chooseAmong(candidates)]
+  let left = candidates
+  let chosen = chooseAmong(candidates)
   for (const relapsing of candidates.filter(one => isRelapsing?.(one.nodeId) && !first.includes(one))) {
     const others = left.filter(one => one !== relapsing)
     const without = chooseAmong(others)
     const quorum = ackQuorumOf(chosen.length, minInsync)
     const hasDisks = without.length >= quorum && ackQuorumOf(without.length, minInsync) === quorum
-    if (hasDisks && fewestRacks(without, quorum) >= fewestRacks(chosen, quorum)) [left, chosen] = [others, without]
+    if (hasDisks && fewestRacks(without, quorum) >= fewestRacks(chosen, quorum)) {
+      left = others
+      chosen = without
+    }
   }
   return chosen
 }

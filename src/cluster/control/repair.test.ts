@@ -116,7 +116,8 @@ describe('a draining node', () => {
     }
     const left = () => [1, 2].reduce((sum, nodeId) => sum + holdingsOf(cluster.metadata, node(nodeId)).bytesToCopy, 0)
     for (const nodeId of [1, 2]) cluster.apply({ do: 'setNodeState', nodeId: node(nodeId), state: 'draining' })
-    const [bytes, held] = [left(), cluster.segmentsOn(1) + cluster.segmentsOn(2)]
+    const bytes = left()
+    const held = cluster.segmentsOn(1) + cluster.segmentsOn(2)
     cluster.run(10_000)
     assert.deepEqual([left(), 100 * cluster.copies.length, bytes], [0, bytes, 80 * held])
     assert.deepEqual([...new Set(cluster.copies)].sort(), [3, 4, 5])

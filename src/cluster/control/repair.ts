@@ -207,7 +207,8 @@ function followCopies(audit: Audit): void {
 }
 
 function segmentFrom({ chain }: Partition, base: Offset): Segment | undefined {
-  let [low, high] = [0, chain.length]
+  let low = 0
+  let high = chain.length
   while (low < high) {
     const middle = (low + high) >>> 1
     if ((chain[middle] as Segment).base < base) low = middle + 1

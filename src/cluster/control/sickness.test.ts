@@ -139,7 +139,7 @@ function checkRules(count: number, reports: readonly string[], prng: Prng, able 
   holds(again.size === sick.size && [...again].every(id => sick.has(id)), 'the order does not matter')
 }
 
-/** For each cluster size, how many of the link states and node states above are tried. */
+/** For each cluster size, how many of the path states and node states above are tried. */
 const searches = [
   { count: 3, ofLinks: 7, ofNodes: 5 },
   { count: 4, ofLinks: 2, ofNodes: 5 },
@@ -152,15 +152,16 @@ for (const { count, ofLinks, ofNodes } of searches) {
   test(`unhealthy nodes are chosen correctly among ${count} nodes, with ${ofLinks} link and ${ofNodes} node states`, () => {
     const prng = new Prng(count)
     const ofAllNodes = combinations(idsUpTo(count), id => nodeStates(id).slice(0, ofNodes))
-    for (const links of combinations(pairsOf(idsUpTo(count)), pair => linkStates(pair).slice(0, ofLinks)))
-      for (const nodes of ofAllNodes) checkRules(count, [...links, ...nodes], prng)
+    for (const paths of combinations(pairsOf(idsUpTo(count)), pair => linkStates(pair).slice(0, ofLinks)))
+      for (const nodes of ofAllNodes) checkRules(count, [...paths, ...nodes], prng)
   })
 }
 
 test('unhealthy nodes are chosen correctly in random clusters of five and seven nodes', () => {
   for (let seed = 1; seed <= 10_000; seed++) {
     const prng = new Prng(seed)
-    const [count, share] = [prng.pick([5, 7]), prng.float()]
+    const count = prng.pick([5, 7])
+    const share = prng.float()
     const draw = (states: string[][]) => (prng.chance(share) ? prng.pick([...states, states[1]!, states[1]!]) : [])
     const reports = [...pairsOf(idsUpTo(count)).map(linkStates), ...idsUpTo(count).map(nodeStates)].flatMap(draw)
     const sure = prng.pick(idsUpTo(count))

@@ -41,10 +41,10 @@ export interface JudgedCluster {
   readonly able: readonly NodeId[]
 }
 
-/** For each node, the peers at the other ends of some of its links. */
-export type Links = Map<NodeId, Set<NodeId>>
+/** For each node, the peers at the other ends of some of its paths. A path is the network between two nodes. */
+export type Paths = Map<NodeId, Set<NodeId>>
 
-/** The traffic above which a node can count as overloaded. Less cannot saturate a healthy link. */
+/** The traffic above which a node can count as overloaded. Less cannot saturate a healthy path. */
 const loadBytesPerSecondMin = 256 << 10
 
 export function sickNodes(symptoms: readonly Symptom[], { count, able }: JudgedCluster): Set<NodeId> {
@@ -53,7 +53,7 @@ export function sickNodes(symptoms: readonly Symptom[], { count, able }: JudgedC
   const leavesEnough = (faulty: ReadonlySet<NodeId>) => 3 * faulty.size <= 2 * count && able.some(id => !faulty.has(id))
   const sick = [new Set([...crashing, ...slow]), new Set(crashing), new Set(slow)].find(leavesEnough) ?? new Set()
   const well = able.filter(nodeId => !sick.has(nodeId))
-  return new Set([...sick, ...cutOff(well, cutLinks(symptoms))])
+  return new Set([...sick, ...cutOff(well, cutPaths(symptoms))])
 }
 
 /** Adds the nodes that were sick recently, unless that would leave too few leaders or most nodes are slow. */
@@ -68,10 +68,10 @@ export function withRecentlySick(
 }
 
 /**
- * Returns the nodes to exclude so that all others can reach each other. Nodes with fewer cut links are kept first, so
+ * Returns the nodes to exclude so that all others can reach each other. Nodes with fewer cut paths are kept first, so
  * the larger of two zones leads. On a tie, the lowest id is kept.
  */
-function cutOff(nodeIds: readonly NodeId[], cuts: Links): NodeId[] {
+function cutOff(nodeIds: readonly NodeId[], cuts: Paths): NodeId[] {
   const undecided = new Set(nodeIds.filter(nodeId => cuts.has(nodeId)))
   const found: NodeId[] = []
   while (undecided.size > 0) {
@@ -86,17 +86,18 @@ function cutOff(nodeIds: readonly NodeId[], cuts: Links): NodeId[] {
 
 /** The nodes that are slower than the others. Null if most of the `count` nodes are slow, so that no move would help. */
 export function slowNodes(symptoms: readonly Symptom[], count: number): Set<NodeId> | null {
-  const [slowDisks, overloaded] = [nodesWith(symptoms, 'disk'), nodesWith(symptoms, 'load')]
-  const withoutLags = worstLinked(symptoms.filter(({ kind }) => kind !== 'lag'))
+  const slowDisks = nodesWith(symptoms, 'disk')
+  const overloaded = nodesWith(symptoms, 'load')
+  const withoutLags = worstConnected(symptoms.filter(({ kind }) => kind !== 'lag'))
   const slow = new Set([
     ...[...peersWith(symptoms, 'lag')].filter(nodeId => slowDisks.has(nodeId)),
-    ...worstLinked(symptoms).filter(nodeId => !overloaded.has(nodeId) || withoutLags.includes(nodeId)),
+    ...worstConnected(symptoms).filter(nodeId => !overloaded.has(nodeId) || withoutLags.includes(nodeId)),
   ])
   return 2 * new Set([...slow, ...nodesWith(symptoms, 'cpu', 'disk')]).size > count ? null : slow
 }
 
 /**
- * The nodes that have bad links but serve more traffic than any node with better links, so that another node might do
+ * The nodes that have bad paths but serve more traffic than any node with better paths, so that another node might do
  * no better. `traffic` has each node's bytes per second. A node that is missing there keeps its status from `before`.
  */
 export function overloadedNodes(
@@ -104,49 +105,49 @@ export function overloadedNodes(
   traffic: ReadonlyMap<NodeId, number>,
   before: ReadonlySet<NodeId>,
 ): NodeId[] {
-  const suspects = worstLinked(symptoms)
+  const suspects = worstConnected(symptoms)
   const ofOthers = [...traffic].flatMap(([nodeId, bytes]) => (suspects.includes(nodeId) ? [] : bytes))
   const provenBytes = Math.max(loadBytesPerSecondMin, ...ofOthers)
   return suspects.filter(nodeId => (traffic.has(nodeId) ? traffic.get(nodeId)! > provenBytes : before.has(nodeId)))
 }
 
 /**
- * The nodes that have more bad links than at least two of the peers on those links. One bad link does not show which
+ * The nodes that have more bad paths than at least two of the peers on those paths. One bad path does not show which
  * node is at fault, because both ends blame each other.
  */
-function worstLinked(symptoms: readonly Symptom[]): NodeId[] {
-  const links = badLinks(symptoms)
-  const isWorse = (peers: Set<NodeId>) => [...peers].filter(id => (links.get(id)?.size ?? 0) < peers.size).length >= 2
-  return [...links].flatMap(([nodeId, peers]) => (isWorse(peers) ? nodeId : []))
+function worstConnected(symptoms: readonly Symptom[]): NodeId[] {
+  const paths = badPaths(symptoms)
+  const isWorse = (peers: Set<NodeId>) => [...peers].filter(id => (paths.get(id)?.size ?? 0) < peers.size).length >= 2
+  return [...paths].flatMap(([nodeId, peers]) => (isWorse(peers) ? nodeId : []))
 }
 
-/** The links that are slow, keep breaking or are cut. Ignores lags due to a slow disk, and silences due to a stall. */
-export function badLinks(symptoms: readonly Symptom[]): Links {
+/** The paths that are slow, keep breaking or are cut. Ignores lags due to a slow disk, and silences due to a stall. */
+export function badPaths(symptoms: readonly Symptom[]): Paths {
   const slowDisks = nodesWith(symptoms, 'disk')
   const stalling = nodesWith(symptoms, 'cpu')
-  const links = cutLinks(symptoms)
+  const paths = cutPaths(symptoms)
   for (const symptom of symptoms) {
     const { kind, nodeId, peerId } = symptom
     const lags = kind === 'lag' && peerId !== nodeId && !slowDisks.has(peerId)
     const isSilent = kind === 'silences' && !stalling.has(nodeId) && !stalling.has(peerId)
-    if (kind === 'breaks' || lags || isSilent) addLink(links, symptom)
+    if (kind === 'breaks' || lags || isSilent) addPath(paths, symptom)
   }
-  return links
+  return paths
 }
 
-/** A link is cut only if both ends report it. Nodes whose DNS name does not resolve yet are ignored. */
-export function cutLinks(symptoms: readonly Symptom[]): Links {
+/** A path is cut only if both ends report it. Nodes whose DNS name does not resolve yet are ignored. */
+export function cutPaths(symptoms: readonly Symptom[]): Paths {
   const unresolved = nodesWith(symptoms, 'dns')
   const cuts = symptoms.filter(({ kind, nodeId }) => kind === 'cut' && !unresolved.has(nodeId))
   const reported = new Set(cuts.map(({ nodeId, peerId }) => `${nodeId} ${peerId}`))
-  const links: Links = new Map()
-  for (const cut of cuts) if (reported.has(`${cut.peerId} ${cut.nodeId}`)) addLink(links, cut)
-  return links
+  const paths: Paths = new Map()
+  for (const cut of cuts) if (reported.has(`${cut.peerId} ${cut.nodeId}`)) addPath(paths, cut)
+  return paths
 }
 
-function addLink(links: Links, { nodeId, peerId }: Symptom): void {
-  links.set(nodeId, (links.get(nodeId) ?? new Set<NodeId>()).add(peerId))
-  links.set(peerId, (links.get(peerId) ?? new Set<NodeId>()).add(nodeId))
+function addPath(paths: Paths, { nodeId, peerId }: Symptom): void {
+  paths.set(nodeId, (paths.get(nodeId) ?? new Set<NodeId>()).add(peerId))
+  paths.set(peerId, (paths.get(peerId) ?? new Set<NodeId>()).add(nodeId))
 }
 
 export const nodesWith = (symptoms: readonly Symptom[], ...kinds: Symptom['kind'][]): Set<NodeId> =>

@@ -153,7 +153,10 @@ export class StoredRegistry {
       const { version, isDeleted } = command
       const id = this.#knownId(command) ?? this.#issueId(command.nowMs, position)
       if (!this.#schemas.has(id)) this.#putSchema(id, command)
-      if (command.id >= this.nextId) [this.nextId, this.restartMark] = [command.id + 1, -1]
+      if (command.id >= this.nextId) {
+        this.nextId = command.id + 1
+        this.restartMark = -1
+      }
       put({ versions: [...before.versions, { version, id, isDeleted }].sort((a, b) => a.version - b.version) })
       return id
     }
@@ -247,7 +250,8 @@ export class StoredRegistry {
       this.#account(entryOf(after), 1)
     }
     // Count the additions first, so that a soft deletion does not remove the schema.
-    const [had, has] = [new Set(before.versions), new Set(after.versions)]
+    const had = new Set(before.versions)
+    const has = new Set(after.versions)
     for (const version of has) if (!had.has(version)) this.#countVersion(name, version, 1)
     for (const version of had) if (!has.has(version)) this.#countVersion(name, version, -1)
   }

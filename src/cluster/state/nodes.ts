@@ -1,6 +1,6 @@
 /** What the metadata records about nodes. */
 import type { DiskId, NodeId, TopicId } from '../../base/ids.ts'
-import type { NodeRole } from './record-tables.ts'
+import type { NodeRole } from './record-schemas.ts'
 
 /** A node's current registration. */
 export interface RegisteredNode {

@@ -7,10 +7,10 @@ import { ackQuorumOf, type Placement, type Replica, type ReplicationConfig } fro
 import { draftsOf } from '../../wire/testing/arbitraries.ts'
 import type { Command, CommandName } from '../commands.ts'
 import type { Metadata } from '../metadata.ts'
-import { commandTables } from '../state/command-tables.ts'
+import { commandSchemas } from '../state/command-schemas.ts'
 
 const plain = { noNullPrototype: true }
-const names = Object.keys(commandTables) as CommandName[]
+const names = Object.keys(commandSchemas) as CommandName[]
 
 export const anyId: fc.Arbitrary<TopicId> = fc
   .uint8Array({ minLength: 16, maxLength: 16 })
@@ -19,8 +19,8 @@ export const anyId: fc.Arbitrary<TopicId> = fc
 /** Every kind of command, with any values at all. */
 export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   ...names.map(name => {
-    const { table } = commandTables[name]
-    return draftsOf(table, table.versions[1]).map(body => ({ do: name, ...body }) as unknown as Command)
+    const { schema } = commandSchemas[name]
+    return draftsOf(schema, schema.versions[1]).map(body => ({ do: name, ...body }) as unknown as Command)
   }),
 )
 
@@ -213,7 +213,8 @@ export function commandFor(metadata: Metadata, step: Step): Command {
     }
     case 'mergeSealed':
     case 'rewriteSealed': {
-      const [base, end] = [any?.base ?? (0 as Offset), any?.end ?? (1 as Offset)]
+      const base = any?.base ?? (0 as Offset)
+      const end = any?.end ?? (1 as Offset)
       const archive = [{ object: `p1-1-${pick}`, position: 1, length: 2, crc: 3, etag: '', base, end }]
       const facts = { id: 0 as SegmentId, bytes: any?.bytes ?? 0, maxTimestamp: pick, checksum: pick }
       const cleanedTo = pick % 2 === 0 ? end : (-1 as Offset)

@@ -8,7 +8,7 @@ import type { SessionInfo } from '../../server/http/access/types.ts'
 import { loginsRequired } from '../core/api.ts'
 import { dateTime } from '../core/format.ts'
 import { useAction, useLoad } from '../core/load.ts'
-import { useStore } from '../core/store.ts'
+import { useObservable } from '../core/observable.ts'
 import { Button } from '../ui/button.tsx'
 import { Input, Segmented, TextArea } from '../ui/form.tsx'
 import { Icon, Logo } from '../ui/icon.tsx'
@@ -32,7 +32,7 @@ const checkMs = 30_000
 export function Gate({ children }: { readonly children: ComponentChildren }) {
   const { problem, reload } = useLoad('session', loadSession, { everyMs: checkMs })
   useEffect(() => loginsRequired.subscribe(reload), [])
-  const info = useStore(sessionInfo)
+  const info = useObservable(sessionInfo)
   useEffect(() => {
     if (info?.expiresAtMs == null) return
     // Check the session when it expires. If the browser's clock is ahead of the node's, keep checking until the node
@@ -89,9 +89,9 @@ function Login({ methods: all }: Pick<SessionInfo, 'methods'>) {
   const [password, setPassword] = useState('')
   const [token, setToken] = useState('')
   const { run, isBusy, problem } = useAction()
-  const isAgain = useStore(hasExpired)
-  const isInDoubt = useStore(isLogoutInDoubt)
-  const ssoProblem = useStore(providerProblem)
+  const isAgain = useObservable(hasExpired)
+  const isInDoubt = useObservable(isLogoutInDoubt)
+  const ssoProblem = useObservable(providerProblem)
   const method = methods.includes(chosen) ? chosen : methods[0]
   useEffect(() => document.querySelector<HTMLElement>('.entrance .input')?.focus(), [])
   if (all.length === 0) {
@@ -158,7 +158,7 @@ function Login({ methods: all }: Pick<SessionInfo, 'methods'>) {
 
 function ProviderButton() {
   const { run, isBusy, problem } = useAction()
-  const earlier = useStore(providerProblem)
+  const earlier = useObservable(providerProblem)
   return (
     <>
       <ProblemNotice problem={problem ?? earlier} />
@@ -170,7 +170,7 @@ function ProviderButton() {
 }
 
 export function Account() {
-  const info = useStore(sessionInfo)
+  const info = useObservable(sessionInfo)
   if (info?.user == null) return null
   const { user, authentication, expiresAtMs, groups, displayName } = info
   const how = expiresAtMs === null ? `Identified by ${authentication}` : `Logged in until ${dateTime(expiresAtMs)}`

@@ -1,6 +1,7 @@
 /** Login, users and ACLs. */
+
+import { useObservable } from '../core/observable.ts'
 import { href, type Params } from '../core/router.ts'
-import { useStore } from '../core/store.ts'
 import type { Subject } from '../core/subjects.ts'
 import { auditTopic } from '../records/fields.ts'
 import { Page, Tabs } from '../ui/page.tsx'
@@ -20,7 +21,7 @@ const tabs = [
 
 function Access({ params }: { readonly params: Params }) {
   const { id, Content } = tabs.find(tab => tab.id === params['tab']) ?? tabs[0]
-  const info = useStore(sessionInfo)
+  const info = useObservable(sessionInfo)
   const trail = info?.readsAuditTopic && <a href={href(['topics', auditTopic, 'records'])}>Audit trail</a>
   return (
     <Page title="Access" actions={trail}>

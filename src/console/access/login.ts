@@ -1,21 +1,21 @@
 /** Starts and ends the browser's session. */
 import type { NewSession, SessionInfo } from '../../server/http/access/types.ts'
 import { type ApiProblem, get, post, problemOf, refresh } from '../core/api.ts'
+import { Observable } from '../core/observable.ts'
 import { sessionToken, setSession, setSessionToken } from '../core/session.ts'
-import { ObservableStore } from '../core/store.ts'
 import { takeProviderResponse } from './single-sign-on.ts'
 
 /** The node's latest report of this browser's session. */
-export const sessionInfo = new ObservableStore<SessionInfo | null>(null)
+export const sessionInfo = new Observable<SessionInfo | null>(null)
 /** Whether the last session ended without a logout. */
-export const hasExpired = new ObservableStore(false)
+export const hasExpired = new Observable(false)
 
 /** Whether no node has confirmed the logout before this page was loaded. The history keeps that across the reload. */
-export const isLogoutInDoubt = new ObservableStore(history.state === 'logout in doubt')
+export const isLogoutInDoubt = new Observable(history.state === 'logout in doubt')
 if (isLogoutInDoubt.value) history.replaceState(null, '')
 
 /** Why the login at the identity provider failed. The page never retries it automatically, because that could loop. */
-export const providerProblem = new ObservableStore<ApiProblem | null>(null)
+export const providerProblem = new Observable<ApiProblem | null>(null)
 const returning = finishAtProvider().catch(error => providerProblem.set(problemOf(error)))
 
 const logoutAttemptsMax = 3

@@ -147,7 +147,7 @@ function Partitions({ chain, isTable, namesTopics, isFiltered }: PartitionsProps
   const turnTo = (after: string | null) => (after === null ? null : () => setQuery({ after }, { push: true }))
   return (
     <>
-      <View {...{ partitions, isUp, namesTopics }} />
+      <View partitions={partitions} isUp={isUp} namesTopics={namesTopics} />
       {!isTable && (
         <Key hasStore={partitions.some(({ segments }) => segments.some(({ place }) => place === 'store'))} />
       )}
@@ -208,7 +208,8 @@ function SegmentTable({ partitions, isUp, namesTopics }: PictureProps) {
       <Table
         label="Segments"
         urlPrefix=""
-        {...{ columns, rows }}
+        columns={columns}
+        rows={rows}
         rowKey={({ partition, segment }) => `${partition.topic}-${partition.partition}-${segment.id}`}
       />
       {older > 0 && (

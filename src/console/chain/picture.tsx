@@ -91,14 +91,21 @@ export function Picture({ partitions, isUp, namesTopics }: PictureProps) {
                 <Row
                   key={one.partition}
                   partition={one}
-                  {...{ scale, hasOlder, isUp, prefix, activeKey, setActiveKey }}
+                  scale={scale}
+                  hasOlder={hasOlder}
+                  isUp={isUp}
+                  prefix={prefix}
+                  activeKey={activeKey}
+                  setActiveKey={setActiveKey}
                 />
               ))}
             </tbody>
           )
         })}
       </table>
-      {partition && segment && activeId && <Details anchorId={activeId} {...{ partition, segment, isUp }} />}
+      {partition && segment && activeId && (
+        <Details anchorId={activeId} partition={partition} segment={segment} isUp={isUp} />
+      )}
     </div>
   )
 }

@@ -37,7 +37,8 @@ export function stateText(partition: ChainPartition, segment: ChainSegment): str
 }
 
 export function offsetsText(partition: ChainPartition, segment: ChainSegment): string {
-  const [base, end] = [Math.max(segment.base, partition.start), segment.end ?? partition.end]
+  const base = Math.max(segment.base, partition.start)
+  const end = segment.end ?? partition.end
   if (end === null) return `from ${count(base)}`
   return end <= base ? 'no records' : `${count(base)} to ${count(end - 1)}`
 }

@@ -1,7 +1,8 @@
 /** The client for `/api/v1`. Every failure is an `ApiProblem` with a readable message. */
+
+import { Observable } from './observable.ts'
 import { type Query, queryText } from './router.ts'
 import { sessionToken } from './session.ts'
-import { ObservableStore } from './store.ts'
 
 export class ApiProblem extends Error {
   override readonly name = 'ApiProblem'
@@ -34,12 +35,12 @@ export interface RequestOptions {
 }
 
 /** While the node is unreachable, the time of its last response. Null while it responds. */
-export const unreachableSinceMs = new ObservableStore<number | null>(null)
+export const unreachableSinceMs = new Observable<number | null>(null)
 let lastResponseMs: number | null = null
 /** Counts the LOGIN_REQUIRED responses, so that subscribers can check the session after each. */
-export const loginsRequired = new ObservableStore(0)
+export const loginsRequired = new Observable(0)
 /** Counts the calls of `refresh`, so that subscribers can reload their data after each. */
-export const refreshes = new ObservableStore(0)
+export const refreshes = new Observable(0)
 
 /** Makes every `useApi` on the screen load again. */
 export const refresh = (): void => refreshes.set(refreshes.value + 1)

@@ -51,7 +51,8 @@ export const duration = known(ms => {
 })
 
 function twoUnits(value: number, per: number, large: string, small: string): string {
-  const [first, rest] = [Math.floor(value / per), value % per]
+  const first = Math.floor(value / per)
+  const rest = value % per
   return `${count(first)} ${large}${rest === 0 || first >= 10 ? '' : ` ${rest} ${small}`}`
 }
 
@@ -75,7 +76,8 @@ export const clockTime = known(ms => {
 /** Names the browser's time zone by its offset at that time, as `UTC`, `UTC+2` or `UTC-3:30`. */
 export function zoneAt(ms = Date.now()): string {
   const minutes = -Math.round(new Date(ms).getTimezoneOffset())
-  const [hours, rest] = [Math.floor(Math.abs(minutes) / 60), Math.abs(minutes) % 60]
+  const hours = Math.floor(Math.abs(minutes) / 60)
+  const rest = Math.abs(minutes) % 60
   return minutes ? `UTC${minutes < 0 ? '-' : '+'}${hours}${rest === 0 ? '' : `:${padded(rest)}`}` : 'UTC'
 }
 

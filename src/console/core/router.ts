@@ -2,7 +2,7 @@
  * The console's router. Its state is in the URL fragment: `#/topics/orders/records?q=late`. The server therefore serves
  * a single page, links work behind a proxy's path prefix, and search terms stay out of access logs.
  */
-import { ObservableStore, useStore } from './store.ts'
+import { Observable, useObservable } from './observable.ts'
 
 export interface Place {
   /** The path segments, URL-decoded. */
@@ -14,10 +14,10 @@ export interface Place {
 export type Query = Readonly<Record<string, string | number | boolean | null | undefined>>
 export type Params = Readonly<Record<string, string>>
 
-export const place = new ObservableStore(parse(location.hash))
+export const place = new Observable(parse(location.hash))
 addEventListener('hashchange', () => show(location.hash))
 
-export const usePlace = (): Place => useStore(place)
+export const usePlace = (): Place => useObservable(place)
 
 /** Builds a URL fragment for links and `navigate`, as in `href(['topics', name], { q: 'late' })`. */
 export function href(segments: readonly (string | number)[], query: Query = {}): string {

@@ -1,5 +1,5 @@
 /** The console's current user, and whether that user may make changes. */
-import { ObservableStore, useStore } from './store.ts'
+import { Observable, useObservable } from './observable.ts'
 
 export interface Session {
   /** Null if the user is not authenticated. */
@@ -13,7 +13,7 @@ export interface Session {
   readonly managesAccess: boolean
 }
 
-const session = new ObservableStore<Session>({
+const session = new Observable<Session>({
   user: null,
   tenant: null,
   readOnlyReason: null,
@@ -22,7 +22,7 @@ const session = new ObservableStore<Session>({
 })
 
 export const setSession = (value: Session): void => session.set(value)
-export const useSession = (): Session => useStore(session)
+export const useSession = (): Session => useObservable(session)
 /** The `needs` of a button that changes the nodes, or the users and ACLs. */
 export const useNeedsAlter = (may: 'altersCluster' | 'managesAccess') => !useSession()[may] && 'Alter on the cluster'
 /** What the names of the user's tenant begin with: a dot follows it in topics and groups, and a slash in users. */

@@ -1,5 +1,5 @@
 /** The dark or light theme. It follows the system until the user chooses the other one. */
-import { ObservableStore } from './store.ts'
+import { Observable } from './observable.ts'
 
 export type Theme = 'light' | 'dark'
 
@@ -7,7 +7,7 @@ const key = 'tidelog.theme'
 const prefersDark = matchMedia('(prefers-color-scheme: dark)')
 const ofSystem = (): Theme => (prefersDark.matches ? 'dark' : 'light')
 
-export const theme = new ObservableStore<Theme>(ofSystem())
+export const theme = new Observable<Theme>(ofSystem())
 
 export function applyTheme(): void {
   const update = () => show(stored() ?? ofSystem())

@@ -5,10 +5,10 @@ import type { Listeners } from '../../server/http/cluster/types.ts'
 import { consoleAt, problemOf, refresh, unreachableSinceMs } from '../core/api.ts'
 import { zonedTime } from '../core/format.ts'
 import { useApi } from '../core/load.ts'
+import { useObservable } from '../core/observable.ts'
 import { lacksController, useOutdated } from '../core/outdated.ts'
 import { href, match, usePlace } from '../core/router.ts'
 import { useSession } from '../core/session.ts'
-import { useStore } from '../core/store.ts'
 import { account, gate, navItems, screens } from '../core/subjects.ts'
 import { switchTheme, theme } from '../core/theme.ts'
 import { Badge } from '../ui/badge.tsx'
@@ -61,7 +61,7 @@ function Frame() {
 function Sidebar({ onSkip, onHelp }: { readonly onSkip: () => void; readonly onHelp: () => void }) {
   const [current = ''] = usePlace().segments
   const { readOnlyReason } = useSession()
-  const isDark = useStore(theme) === 'dark'
+  const isDark = useObservable(theme) === 'dark'
   const Account = account()
   return (
     <header class="sidebar">
@@ -99,7 +99,7 @@ function Sidebar({ onSkip, onHelp }: { readonly onSkip: () => void; readonly onH
 }
 
 function ConnectionBanner() {
-  const sinceMs = useStore(unreachableSinceMs)
+  const sinceMs = useObservable(unreachableSinceMs)
   // This poll covers the screens that have none. It also gets the other nodes' addresses while this node still responds.
   const { otherNodes: others = [], isCurrent = true } = useApi<Listeners>('listeners', { everyMs: 3_000 }).data ?? {}
   useLayoutEffect(() => lacksController.set(!isCurrent), [isCurrent])

@@ -113,7 +113,8 @@ const stepOf = ({ from, to, start }: Move) => to - Math.max(from ?? start, start
 
 function effectOf(moves: readonly Move[]): string {
   const sum = (sign: number) => moves.reduce((all, move) => all + Math.max(sign * stepOf(move), 0), 0)
-  const [again, skipped] = [sum(-1), sum(1)]
+  const again = sum(-1)
+  const skipped = sum(1)
   const effects = [
     again > 0 && `read ${plural(again, 'record')} again`,
     skipped > 0 && `skip ${plural(skipped, 'record')}`,

@@ -3,8 +3,8 @@ import type { ComponentChildren } from 'preact'
 import type { Finding, HealthStatus } from '../../server/http/cluster/types.ts'
 import { unreachableSinceMs } from '../core/api.ts'
 import { sentence } from '../core/format.ts'
+import { useObservable } from '../core/observable.ts'
 import { lacksController } from '../core/outdated.ts'
-import { useStore } from '../core/store.ts'
 import { Icon } from '../ui/icon.tsx'
 import { Text } from '../ui/text.tsx'
 
@@ -25,9 +25,9 @@ export interface HealthProps {
 }
 
 export function HealthCard({ status, problems, notes, nodeCount, action }: HealthProps) {
-  const isUnreachable = useStore(unreachableSinceMs) !== null
+  const isUnreachable = useObservable(unreachableSinceMs) !== null
   // A node without a controller soon reports a problem itself, which says more.
-  const isUnknown = (useStore(lacksController) && status === 'healthy') || isUnreachable
+  const isUnknown = (useObservable(lacksController) && status === 'healthy') || isUnreachable
   const { tone, title } = looks[isUnknown ? 'unknown' : status]
   return (
     <section class={`health tone-${tone}`} aria-label="Health">

@@ -190,7 +190,8 @@ export function DeadTab({ group }: Shown) {
 
 export function HistoryTab({ group }: Shown) {
   const { topic, choice } = useQueueTopic(group)
-  const [[after], [state]] = [useParam('after'), useParam('state')]
+  const [after] = useParam('after')
+  const [state] = useParam('state')
   const loading = useApi<JobHistory>(topic && apiPath(['groups', group.id, 'history'], { topic, state, after }), {
     everyMs,
   })

@@ -51,7 +51,8 @@ export async function download(
   const reader = ((await request(path, { signal })).body as ReadableStream<Uint8Array<ArrayBuffer>>).getReader()
   const blobs: Blob[] = []
   let held: Uint8Array<ArrayBuffer>[] = []
-  let [total, stored] = [0, 0]
+  let total = 0
+  let stored = 0
   try {
     for (let read = await reader.read(); !read.done; read = await reader.read()) {
       held.push(read.value)
@@ -59,7 +60,8 @@ export async function download(
       onProgress?.(total)
       if (total - stored < heldBytesMax) continue
       blobs.push(new Blob(held))
-      ;[held, stored] = [[], total]
+      held = []
+      stored = total
     }
   } catch (error) {
     if (signal?.aborted) throw error

@@ -5,7 +5,7 @@
  */
 import type { PageGap, PageRecord, PageSide, RecordsPage } from '../../services/gateway/browse/types.ts'
 import { type ApiProblem, apiPath, get, problemOf } from '../core/api.ts'
-import { ObservableStore } from '../core/store.ts'
+import { Observable } from '../core/observable.ts'
 import { type Direction, type Filter, orderOf } from './filter.ts'
 
 const pageRecords = 50
@@ -43,7 +43,7 @@ export function sideOf({ chunks }: FeedState, direction: Direction): PageSide | 
 }
 
 export class RecordListPager {
-  readonly state = new ObservableStore<FeedState>({ ...fresh, chunks: [] })
+  readonly state = new Observable<FeedState>({ ...fresh, chunks: [] })
   /** Pauses the live view, for example while the user reads a record. */
   isHeld = false
   readonly #filter: Filter

@@ -5,8 +5,8 @@
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { refreshes } from '../core/api.ts'
 import { percent, plural } from '../core/format.ts'
+import { useObservable } from '../core/observable.ts'
 import { href, navigate, type Query, usePlace } from '../core/router.ts'
-import { useStore } from '../core/store.ts'
 import { visible } from '../core/visible-text.ts'
 import { Meter } from '../ui/badge.tsx'
 import { Button } from '../ui/button.tsx'
@@ -29,7 +29,7 @@ export function FindRecord() {
 export function SearchScreen() {
   const { query } = usePlace()
   const { selection, isSearch } = filterIn('', query)
-  const searches = useStore(refreshes)
+  const searches = useObservable(refreshes)
   useEffect(() => document.querySelector<HTMLElement>('.records-search input')?.focus(), [])
   return (
     <Page title="Search" subtitle="Keys, values and headers of all topics, newest records first">
@@ -53,7 +53,7 @@ function Results({ search, inUrl }: { readonly search: Query; readonly inUrl: Qu
     all.run()
     return () => all.stop()
   }, [])
-  const { topics, scanned, isRunning, problem } = useStore(all.state)
+  const { topics, scanned, isRunning, problem } = useObservable(all.state)
   const open = topics?.filter(({ isOver }) => !isOver) ?? []
   const found = topics?.filter(({ records }) => records.length > 0) ?? []
   const failed = topics?.filter(topic => topic.problem !== null) ?? []

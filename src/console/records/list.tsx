@@ -56,7 +56,8 @@ export function RecordList({ label, topic, records, onOpen, detail, openId, fiel
   return (
     <div class="records">
       <Table
-        {...{ label, columns }}
+        label={label}
+        columns={columns}
         {...(detail && { detail })}
         rows={query.has('integers') ? records.map(withIntegerKey) : records}
         rowKey={idOf}

@@ -130,7 +130,8 @@ function isIndented(head: readonly string[], lines: Lines): boolean {
 /** Joins lines until their brackets are closed. A JSON string has no line break, so changing CR LF to LF is safe. */
 function splitDocuments({ filled }: Lines): { line: number; value: string }[] {
   const documents: { line: number; value: string }[] = []
-  let [depth, previous] = [0, 0]
+  let depth = 0
+  let previous = 0
   for (const { line, text } of filled) {
     const open = depth > 0 ? documents.at(-1) : undefined
     if (open === undefined) documents.push({ line, value: text })
@@ -188,7 +189,8 @@ const isExported = (line: string) =>
 
 function recordsOf({ filled }: Lines) {
   const records: FileRecord[] = []
-  let [uncommitted, unreadable] = [0, 0]
+  let uncommitted = 0
+  let unreadable = 0
   for (const { line, text } of filled) {
     const wrong = (what: string) => new RecordFileError(`Line ${line} ${what}.`)
     const fields = objectIn(text.trim(), wrong)

@@ -4,8 +4,8 @@
  */
 import type { PageRecord } from '../../services/gateway/browse/types.ts'
 import { type ApiProblem, get, problemOf } from '../core/api.ts'
+import { Observable } from '../core/observable.ts'
 import type { Query } from '../core/router.ts'
-import { ObservableStore } from '../core/store.ts'
 import { getPage } from './feed.ts'
 
 const matchesPerTopic = 5
@@ -37,7 +37,7 @@ interface TopicList {
 }
 
 export class AllTopicsSearch {
-  readonly state = new ObservableStore<SearchState>({ topics: null, scanned: 0, isRunning: true, problem: null })
+  readonly state = new Observable<SearchState>({ topics: null, scanned: 0, isRunning: true, problem: null })
   readonly #search: Query
   #work = new AbortController()
 

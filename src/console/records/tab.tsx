@@ -3,8 +3,8 @@ import { useEffect, useMemo, useState } from 'preact/hooks'
 import type { PageRecord } from '../../services/gateway/browse/types.ts'
 import { refreshes } from '../core/api.ts'
 import { count, percent, plural, sentence } from '../core/format.ts'
+import { useObservable } from '../core/observable.ts'
 import { setQuery, usePlace } from '../core/router.ts'
-import { useStore } from '../core/store.ts'
 import { Badge, Meter } from '../ui/badge.tsx'
 import { Button } from '../ui/button.tsx'
 import { Card } from '../ui/page.tsx'
@@ -31,7 +31,7 @@ export function RecordsTab({ topic, mayProduce }: { readonly topic: string; read
       feed.stop()
     }
   }, [feed])
-  const state = useStore(feed.state)
+  const state = useObservable(feed.state)
   const [dialog, setDialog] = useState<'produce' | 'export' | null>(null)
   const openId = query.get('record')
   feed.isHeld = openId !== null
@@ -95,17 +95,20 @@ export function RecordsTab({ topic, mayProduce }: { readonly topic: string; read
       )}
       {(state.chunks.length > 0 || state.problem === null) && (
         <Card flush>
-          <Status {...{ feed, state, filter }} shown={records.length} />
+          <Status feed={feed} state={state} filter={filter} shown={records.length} />
           {records.length > 0 && (
             <RecordList
               label="Records"
               topic={topic}
               fields={filter.columns}
-              {...{ records, onOpen, detail, openId }}
+              records={records}
+              onOpen={onOpen}
+              detail={detail}
+              openId={openId}
             />
           )}
           {records.length === 0 && <Nothing state={state} filter={filter} />}
-          {records.length > 0 && <Foot {...{ feed, state, filter }} />}
+          {records.length > 0 && <Foot feed={feed} state={state} filter={filter} />}
         </Card>
       )}
       {dialog === 'produce' && <ProduceDialog topic={topic} onClose={() => setDialog(null)} />}

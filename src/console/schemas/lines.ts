@@ -11,7 +11,8 @@ export interface Line {
 const changesMax = 2_000
 
 export function comparedLines(before: SubjectDetail, after: SubjectDetail): Line[] {
-  const [old, current] = [linesOf(before), linesOf(after)]
+  const old = linesOf(before)
+  const current = linesOf(after)
   // A line does not change by getting a successor.
   const comparator = (a: string, b: string) => a === b || `${a},` === b || a === `${b},`
   const parts = diffArrays(old, current, { comparator, maxEditLength: changesMax }) ?? [

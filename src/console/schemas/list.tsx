@@ -71,7 +71,8 @@ function Subjects(props: { prefix: string; selects: (subject: string) => boolean
         <Card flush>
           <Table
             label="Subjects"
-            {...{ columns, empty }}
+            columns={columns}
+            empty={empty}
             rows={subjects.filter(({ subject }) => props.selects(subject))}
             rowKey={row => row.subject}
             urlPrefix=""

@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
 import { byteRate, bytes, clockTime, compact, zoneAt, zonedTime } from '../core/format.ts'
-import { useStore } from '../core/store.ts'
+import { useObservable } from '../core/observable.ts'
 import { theme } from '../core/theme.ts'
 
 /** Null is an unknown value, and leaves a gap in the line. */
@@ -51,7 +51,7 @@ export function Chart({ label, timesMs, series, format = compact, height = 160, 
       observer.disconnect()
       made.destroy()
     }
-  }, [useStore(theme), height, series.map(colorOf).join()])
+  }, [useObservable(theme), height, series.map(colorOf).join()])
   useEffect(() => plot.current?.setData(data), [timesMs, series])
 
   const at = pointed ?? timesMs.length - 1
@@ -89,7 +89,8 @@ function optionsOf(
     parent.style.color = color
     return getComputedStyle(parent).color
   }
-  const [text, line] = [resolved('var(--muted)'), resolved('var(--line)')]
+  const text = resolved('var(--muted)')
+  const line = resolved('var(--line)')
   const axis = { stroke: () => text, font: `11px ${getComputedStyle(parent).fontFamily}`, ticks: { show: false } }
   return {
     ms: 1,

@@ -101,7 +101,14 @@ export function Input(props: InputProps) {
         <>
           <input
             {...wiring}
-            {...{ value, placeholder, required, autofocus, autocomplete, min, max, step }}
+            value={value}
+            placeholder={placeholder}
+            required={required}
+            autofocus={autofocus}
+            autocomplete={autocomplete}
+            min={min}
+            max={max}
+            step={step}
             // Preact's types want one literal type for each input.
             type={type as 'text'}
             class={classes('input', mono && 'mono')}
@@ -136,7 +143,10 @@ export function TextArea(props: TextAreaProps) {
       {wiring => (
         <textarea
           {...wiring}
-          {...{ value, rows, placeholder, autofocus }}
+          value={value}
+          rows={rows}
+          placeholder={placeholder}
+          autofocus={autofocus}
           class="input mono"
           spellcheck={false}
           onInput={event => onChange(event.currentTarget.value)}
@@ -225,7 +235,8 @@ export function SearchBox({ label, value, onChange, placeholder = label, onSubmi
         type="search"
         class="input"
         aria-label={label}
-        {...{ value, placeholder }}
+        value={value}
+        placeholder={placeholder}
         spellcheck={false}
         autocapitalize="off"
         onInput={event => onChange(event.currentTarget.value)}

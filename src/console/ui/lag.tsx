@@ -99,7 +99,7 @@ export function LogBar(props: LogBarProps) {
 export function QueueBar({ start, end, lag, longest }: Pick<LogBarProps, 'start' | 'end' | 'longest'> & Lag) {
   if (lag === null) return <span class="muted">The jobs are not counted</span>
   const note = `${plural(lag, 'job is', 'jobs are')} unfinished`
-  return <LogBar {...{ start, end, longest, note }} offset={end === null ? null : end - lag} />
+  return <LogBar start={start} end={end} longest={longest} note={note} offset={end === null ? null : end - lag} />
 }
 
 export function longestOf(logs: readonly Pick<LogBarProps, 'start' | 'end'>[]): number {

@@ -173,7 +173,8 @@ function sorted<Row>(rows: readonly Row[], columns: readonly Column<Row>[], sort
   if (sortBy === undefined) return rows
   const sign = sort.startsWith('-') ? -1 : 1
   return rows.toSorted((one, other) => {
-    const [a, b] = [sortBy(one), sortBy(other)]
+    const a = sortBy(one)
+    const b = sortBy(other)
     if (a == null || b == null) return Number(a == null) - Number(b == null)
     return sign * (typeof a === 'number' && typeof b === 'number' ? a - b : collator.compare(String(a), String(b)))
   })

@@ -1,10 +1,10 @@
 /** Short confirmations that disappear automatically. Errors are not shown here, but next to the action that failed. */
-import { ObservableStore, useStore } from '../core/store.ts'
+import { Observable, useObservable } from '../core/observable.ts'
 import { Icon } from './icon.tsx'
 import { Text } from './text.tsx'
 
 const shownMs = 5_000
-const toasts = new ObservableStore<readonly { readonly id: number; readonly text: string }[]>([])
+const toasts = new Observable<readonly { readonly id: number; readonly text: string }[]>([])
 let lastId = 0
 
 export function toast(text: string): void {
@@ -16,7 +16,7 @@ export function toast(text: string): void {
 export function Toasts() {
   return (
     <div class="toasts" aria-live="polite">
-      {useStore(toasts).map(({ id, text }) => (
+      {useObservable(toasts).map(({ id, text }) => (
         <div key={id} class="toast">
           <Icon name="good" />
           <Text value={text} max={300} />

@@ -515,7 +515,7 @@ export class GroupCoordinator implements AsyncDisposable {
       log: (live, staged) =>
         new CoordinatorStateLog({
           name: `${offsetsTopicName}-${index}`,
-          store: topic.partitions[index] as Topic['partitions'][number],
+          partitionApi: topic.partitions[index] as Topic['partitions'][number],
           clock,
           isOurs,
           batchBytesMax: () => storage.topicById(topic.id)?.settings.maxMessageBytes ?? topic.settings.maxMessageBytes,

@@ -133,7 +133,8 @@ export class LostTails {
   }
 
   #waitedMs(topicId: TopicId, index: number, segment: number): number {
-    const [key, nowMs] = [partitionKey({ topicId, index }), this.#clock.monotonicMs()]
+    const key = partitionKey({ topicId, index })
+    const nowMs = this.#clock.monotonicMs()
     const known = this.#failovers.get(key)
     if (known?.segment === segment) return nowMs - known.sinceMs
     if (this.#failovers.size >= failoversMax) this.#failovers.clear()

@@ -1,5 +1,5 @@
 /**
- * Packs the durable records of an idle group (`state/packed-table.ts`). Unpacking loads them as a new coordinator
+ * Packs the durable records of an idle group (`state/packed-map.ts`). Unpacking loads them as a new coordinator
  * would. A summary comes first and the offsets second, so that lists, sweeps and lag read no more than they need.
  */
 
@@ -9,13 +9,13 @@ import {
   array,
   bool,
   bytes,
+  type Fields,
   float64,
   int16,
   int32,
   message,
   string,
   struct,
-  type Table,
   tagged,
   uuid,
 } from '../../wire/messages/schema.ts'
@@ -30,7 +30,7 @@ import type { WatchedQueue } from './model/membership.ts'
 import { encodeGroupRecord } from './model/offsets-format.ts'
 import type { GroupType } from './model/requests.ts'
 
-const part = <const T extends Table>(name: string, body: T) =>
+const part = <const T extends Fields>(name: string, body: T) =>
   message({ name, apiKey: 0, versions: [0, 0], flexibleSince: 0, body })
 
 const summaryPart = part('PackedGroupSummary', {

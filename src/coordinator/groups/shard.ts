@@ -18,7 +18,7 @@ import { type Clock, deletionTimeMs, mayDeleteByAge } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { DeadlineTimers, type Timed } from '../state/deadlines.ts'
 import { PacedSweeps } from '../state/paced-sweeps.ts'
-import { PackedTable } from '../state/packed-table.ts'
+import { PackedMap } from '../state/packed-map.ts'
 import type { CoordinatorStateLog } from '../state/state-log.ts'
 import type { Live, LiveStaged, ProducerIdentity } from '../state/state-log-deps.ts'
 import { TransactionVerifications } from '../transactions/verifications.ts'
@@ -100,9 +100,9 @@ export class GroupShard {
   readonly #deps: GroupShardDeps
   readonly #log: CoordinatorStateLog<GroupRecord>
   readonly #deadlines: DeadlineTimers<GroupEntry>
-  /** A group is in one of these two tables. A step may pack other groups, so loops go over ids, not over objects. */
+  /** A group is in one of these two maps. A step may pack other groups, so loops go over ids, not over objects. */
   readonly #kept = new Map<string, GroupEntry>()
-  readonly #packed = new PackedTable()
+  readonly #packed = new PackedMap()
   /** The groups of `#kept` that can be packed, least recently used first. */
   readonly #recent = new Set<Group>()
   readonly #sweeps: PacedSweeps

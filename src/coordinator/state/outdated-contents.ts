@@ -3,14 +3,14 @@
  * is due when the log has more records with such contents than the live state has.
  */
 import type { Erasure } from '../../engine/api/services.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import { runSteps, WorkSliceCounter } from '../../io/steps.ts'
 import type { KeyAndValue } from './state-record.ts'
 
 export interface OutdatedContentsDeps {
   readonly clock: Clock
-  readonly store: PartitionStore
+  readonly partitionApi: PartitionApi
   readonly erasure?: Erasure | null
   readonly hasContents?: (record: KeyAndValue) => boolean
   readonly live: () => Iterable<readonly KeyAndValue[]>
@@ -62,7 +62,8 @@ export class OutdatedContents {
 
   /** Call before the rewrite. Returns the function to call after the older records are deleted. */
   beginErasing(): () => void {
-    const [count, beganMs] = [this.#count, this.#deps.clock.monotonicMs()]
+    const count = this.#count
+    const beganMs = this.#deps.clock.monotonicMs()
     this.#isDue = false
     return () => {
       // Discard the result of any check during the rewrite, which counted the rewritten records twice.
@@ -74,9 +75,9 @@ export class OutdatedContents {
   }
 
   #startsInsideSegment(): boolean {
-    const { store } = this.#deps
-    const start = store.logStartOffset
-    return store.segments().some(({ base, end }) => base < start && start < (end ?? store.highWatermark))
+    const { partitionApi } = this.#deps
+    const start = partitionApi.logStartOffset
+    return partitionApi.segments().some(({ base, end }) => base < start && start < (end ?? partitionApi.highWatermark))
   }
 
   #schedule(delayMs: number): void {

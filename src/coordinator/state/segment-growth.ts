@@ -2,7 +2,7 @@
  * Tells when a coordinator's log has gathered so many segments that it should be rewritten, however few its bytes are.
  * A quiet log gets a segment with every leader change, and with an object store also every hour.
  */
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 
 const newSegmentsMax = 24
@@ -14,17 +14,17 @@ export class SegmentGrowth {
   #needed = 0
   #countedMs = Number.NEGATIVE_INFINITY
 
-  isExcessive({ store, clock }: { readonly store: PartitionStore; readonly clock: Clock }): boolean {
+  isExcessive({ partitionApi, clock }: { readonly partitionApi: PartitionApi; readonly clock: Clock }): boolean {
     if (clock.monotonicMs() - this.#countedMs < countAgainMs) return false
     this.#countedMs = clock.monotonicMs()
-    return sealedIn(store) > newSegmentsMax + 2 * this.#needed
+    return sealedIn(partitionApi) > newSegmentsMax + 2 * this.#needed
   }
 
   /** Call it when the rewrite is appended, so that the segments of the wait for its upload do not count. */
-  noteRewrite(store: PartitionStore, start: number): void {
-    this.#needed = sealedIn(store, start)
+  noteRewrite(partitionApi: PartitionApi, start: number): void {
+    this.#needed = sealedIn(partitionApi, start)
   }
 }
 
-const sealedIn = (store: PartitionStore, from = 0) =>
-  store.segments().filter(({ state, base }) => state === 'sealed' && base >= from).length
+const sealedIn = (partitionApi: PartitionApi, from = 0) =>
+  partitionApi.segments().filter(({ state, base }) => state === 'sealed' && base >= from).length

@@ -1,14 +1,14 @@
 /** What a coordinator gives its log (`state-log.ts`): the partition, the limits, and its records. */
 import type { Offset } from '../../base/ids.ts'
 import type { Erasure } from '../../engine/api/services.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { KeyAndValue, UnknownRecord } from './state-record.ts'
 
 export interface CoordinatorStateLogDeps<R> {
   /** The partition's name in reports, such as `__consumer_offsets-7`. */
   readonly name: string
-  readonly store: PartitionStore
+  readonly partitionApi: PartitionApi
   readonly clock: Clock
   /** Whether this node has led the partition without interruption since this object was created. */
   readonly isOurs: () => boolean

@@ -83,18 +83,18 @@ function committed(groupId: string, partition: number, at: number | null, metada
 async function scene(options: Sizes = {}) {
   const clock = new ManualClock()
   const storage = await TestStorage.open(clock, brokerConfigs())
-  const [store] = (await storage.add('__consumer_offsets')).partitions as [TestPartition]
-  const open = () => openLog(store, clock, options)
-  return { clock, store, open, ...open() }
+  const [partitionApi] = (await storage.add('__consumer_offsets')).partitions as [TestPartition]
+  const open = () => openLog(partitionApi, clock, options)
+  return { clock, partitionApi, open, ...open() }
 }
 
-function openLog(store: TestPartition, clock: ManualClock, options: Sizes) {
+function openLog(partitionApi: TestPartition, clock: ManualClock, options: Sizes) {
   const model = new Model()
   const reports: string[] = []
   const failures: unknown[] = []
   const log = new CoordinatorStateLog({
     name: '__consumer_offsets-0',
-    store,
+    partitionApi,
     clock,
     isOurs: () => true,
     batchBytesMax: () => options.batchBytesMax ?? 1 << 20,
@@ -142,17 +142,17 @@ function openLog(store: TestPartition, clock: ManualClock, options: Sizes) {
   return { log, model, reports, failures, outcomes, write, stage, mark, replay }
 }
 
-const recordsIn = (store: TestPartition) => store.batches.map(({ header }) => header.recordCount)
+const recordsIn = (partitionApi: TestPartition) => partitionApi.batches.map(({ header }) => header.recordCount)
 
-async function append(store: TestPartition, records: readonly RecordDraft[], options = {}): Promise<void> {
+async function append(partitionApi: TestPartition, records: readonly RecordDraft[], options = {}): Promise<void> {
   const bytes = buildBatch(records, options)
-  assert.equal((await store.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)).error, 'NONE')
+  assert.equal((await partitionApi.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)).error, 'NONE')
 }
 
 describe("a write to a coordinator's state log", () => {
   test('is acknowledged once it is durable, and writes that arrive meanwhile share the next batch', async () => {
-    const { store, write, outcomes } = await scene()
-    store.hold()
+    const { partitionApi, write, outcomes } = await scene()
+    partitionApi.hold()
     write(committed('g', 0, 1))
     write(committed('g', 1, 1), committed('g', 2, 1))
     await settle()
@@ -160,19 +160,19 @@ describe("a write to a coordinator's state log", () => {
     write(committed('g', 1, 2))
     await settle()
     assert.deepEqual(outcomes, [])
-    assert.deepEqual(recordsIn(store), [3], 'one append is under way')
-    store.release()
+    assert.deepEqual(recordsIn(partitionApi), [3], 'one append is under way')
+    partitionApi.release()
     await settle()
     assert.deepEqual(outcomes, ['NONE', 'NONE', 'NONE', 'NONE'])
-    assert.deepEqual(recordsIn(store), [3, 2])
-    assert.deepEqual(store.acks, [-1, -1])
+    assert.deepEqual(recordsIn(partitionApi), [3, 2])
+    assert.deepEqual(partitionApi.acks, [-1, -1])
   })
 
   test("produces records in Kafka's format", async () => {
-    const { store, write } = await scene()
+    const { partitionApi, write } = await scene()
     write(committed('g', 3, 7, 'm'), { of: 'group', groupId: 'g', value: null })
     await settle()
-    const [batch] = store.batches
+    const [batch] = partitionApi.batches
     assert.ok(batch)
     const body = sliceRope(batch.bytes, batchHeaderBytes, batch.bytes.length)
     const records = readRecords(batch.header, body).map(({ key, value }) => decodeGroupRecord(key, value))
@@ -181,11 +181,11 @@ describe("a write to a coordinator's state log", () => {
 
   for (const refusal of ['KAFKA_STORAGE_ERROR', 'NOT_ENOUGH_REPLICAS', 'UNKNOWN_TOPIC_OR_PARTITION'] as const) {
     test(`that is refused with ${refusal} reports that error, and the next write is still tried`, async () => {
-      const { store, write, outcomes, model } = await scene()
-      store.appendRefusal = { error: refusal, message: '' }
+      const { partitionApi, write, outcomes, model } = await scene()
+      partitionApi.appendRefusal = { error: refusal, message: '' }
       write(committed('g', 0, 1))
       await settle()
-      store.appendRefusal = null
+      partitionApi.appendRefusal = null
       write(committed('g', 1, 1))
       await settle()
       assert.deepEqual(outcomes, [refusal, 'NONE'])
@@ -194,34 +194,34 @@ describe("a write to a coordinator's state log", () => {
   }
 
   test('is split across batches if it is large, and is refused if one record exceeds a batch', async () => {
-    const { store, write, outcomes } = await scene({ batchBytesMax: 1000 })
+    const { partitionApi, write, outcomes } = await scene({ batchBytesMax: 1000 })
     write(...Array.from({ length: 20 }, (_, i) => committed('g', i, 1)))
     write(committed('g', 0, 2, 'x'.repeat(1000)))
     write(committed('g', 1, 2))
     await settle()
     assert.deepEqual(outcomes, ['MESSAGE_TOO_LARGE', 'NONE', 'NONE'])
-    assert.ok(store.batches.length > 2)
-    assert.ok(store.batches.every(({ bytes }) => bytes.length <= 1000))
+    assert.ok(partitionApi.batches.length > 2)
+    assert.ok(partitionApi.batches.every(({ bytes }) => bytes.length <= 1000))
   })
 
   test('that spans several batches stops at the first refused batch, and is stored before a later transaction marker', async () => {
-    const { store, write, stage, mark, outcomes } = await scene({ batchBytesMax: 1000 })
+    const { partitionApi, write, stage, mark, outcomes } = await scene({ batchBytesMax: 1000 })
     const records = Array.from({ length: 40 }, (_, i) => committed('g', i, 1))
-    const appendAll = store.append.bind(store)
+    const appendAll = partitionApi.append.bind(partitionApi)
     let appends = 0
-    store.append = async (batch, acks) =>
+    partitionApi.append = async (batch, acks) =>
       ++appends === 2 ? { error: 'NOT_ENOUGH_REPLICAS', message: '' } : appendAll(batch, acks)
     write(...records)
     await settle()
-    assert.equal(store.batches.length, 1)
+    assert.equal(partitionApi.batches.length, 1)
     stage(7, ...records)
     mark(7, true)
     await settle()
     assert.deepEqual(outcomes, ['NOT_ENOUGH_REPLICAS', 'NONE', 'NONE'])
-    assert.ok(store.batches.length > 4)
+    assert.ok(partitionApi.batches.length > 4)
     assert.equal(
-      store.batches.findIndex(({ header }) => header.attributes & controlBit),
-      store.batches.length - 1,
+      partitionApi.batches.findIndex(({ header }) => header.attributes & controlBit),
+      partitionApi.batches.length - 1,
     )
   })
 
@@ -235,48 +235,48 @@ describe("a write to a coordinator's state log", () => {
   })
 
   test('is refused at once when the write queue is full', async () => {
-    const { store, write, outcomes } = await scene()
-    store.hold()
+    const { partitionApi, write, outcomes } = await scene()
+    partitionApi.hold()
     const large = committed('g', 0, 1, 'x'.repeat(30_000))
     for (let i = 0; i < 200; i++) write(large)
     await settle()
     const refused = [...outcomes]
     assert.ok(refused.length > 50 && refused.length < 150, `${refused.length} of 200`)
     assert.ok(refused.every(error => error === 'COORDINATOR_NOT_AVAILABLE'))
-    store.release()
+    partitionApi.release()
     for (let i = 0; i < 20; i++) await settle()
     assert.equal(outcomes.filter(error => error === 'NONE').length, 200 - refused.length)
   })
 
   test('is accepted even if it is larger than the write queue, but only one such write at a time', async () => {
-    const { store, write, outcomes } = await scene()
-    store.hold()
+    const { partitionApi, write, outcomes } = await scene()
+    partitionApi.hold()
     const large = Array.from({ length: 200 }, (_, i) => committed('large', i, 1, 'x'.repeat(30_000)))
     for (const records of [[committed('g', 0, 1)], large, [committed('g', 0, 2)], large]) write(...records)
     await settle()
     assert.deepEqual(outcomes, ['COORDINATOR_NOT_AVAILABLE'])
-    store.release()
+    partitionApi.release()
     for (let i = 0; i < 20; i++) await settle()
     assert.deepEqual(outcomes.slice(1), ['NONE', 'NONE', 'NONE'])
   })
 
   test('fails after a storage failure, as do later writes, and the failure is reported', async () => {
-    const { store, write, outcomes, failures } = await scene()
+    const { partitionApi, write, outcomes, failures } = await scene()
     const fault = new Error('the sync failed')
-    store.fault = fault
+    partitionApi.fault = fault
     write(committed('g', 0, 1))
     await settle()
-    store.fault = null
+    partitionApi.fault = null
     write(committed('g', 0, 2))
     await settle()
     assert.deepEqual(outcomes, ['COORDINATOR_NOT_AVAILABLE', 'COORDINATOR_NOT_AVAILABLE'])
     assert.deepEqual(failures, [fault])
-    assert.equal(store.batches.length, 0)
+    assert.equal(partitionApi.batches.length, 0)
   })
 
   test('is refused once the log is closing, but the append in flight still completes', async () => {
-    const { store, write, outcomes, log } = await scene()
-    store.hold()
+    const { partitionApi, write, outcomes, log } = await scene()
+    partitionApi.hold()
     write(committed('g', 0, 1))
     await settle()
     write(committed('g', 1, 1))
@@ -288,14 +288,14 @@ describe("a write to a coordinator's state log", () => {
     await settle()
     assert.deepEqual(outcomes, ['COORDINATOR_NOT_AVAILABLE', 'COORDINATOR_NOT_AVAILABLE'])
     assert.equal(closed, false)
-    store.release()
+    partitionApi.release()
     await closing
     assert.deepEqual(outcomes.at(-1), 'NONE')
   })
 
   test('that never completes does not keep the log from closing', async () => {
-    const { store, write, log, clock } = await scene()
-    store.hold()
+    const { partitionApi, write, log, clock } = await scene()
+    partitionApi.hold()
     write(committed('g', 0, 1))
     await settle()
     const closing = log.close()
@@ -311,7 +311,7 @@ describe("transactions in a coordinator's state log", () => {
   }
 
   test('stay pending, separately for each producer, until their commit or abort marker arrives', async () => {
-    const { store, stage, mark, write, outcomes, model, open } = await scene()
+    const { partitionApi, stage, mark, write, outcomes, model, open } = await scene()
     await now(() => stage(7, committed('g', 0, 1), committed('h', 0, 1)))
     await now(() => stage(8, committed('g', 1, 2)))
     await now(() => write(committed('g', 0, 3)))
@@ -319,7 +319,7 @@ describe("transactions in a coordinator's state log", () => {
     await before.replay()
     assert.deepEqual(before.model.sorted, model.sorted)
     assert.equal(before.model.held.size, 1)
-    assert.equal(store.openTransaction(7)?.firstOffset, 0)
+    assert.equal(partitionApi.openTransaction(7)?.firstOffset, 0)
     await now(() => mark(7, true))
     await now(() => mark(8, false))
     const after = open()
@@ -330,7 +330,7 @@ describe("transactions in a coordinator's state log", () => {
   })
 
   test('keep their outcome on replay if their marker is corrupt', async () => {
-    const { store, stage, mark, model, open } = await scene()
+    const { partitionApi, stage, mark, model, open } = await scene()
     for (const [producerId, isCommit] of [
       [7, true],
       [8, false],
@@ -338,9 +338,9 @@ describe("transactions in a coordinator's state log", () => {
     ] as const) {
       await now(() => stage(producerId, committed('g', producerId, 1)))
       if (isCommit === null) continue
-      const marker = store.highWatermark
+      const marker = partitionApi.highWatermark
       await now(() => mark(producerId, isCommit))
-      damage(store, [[marker, store.highWatermark]])
+      damage(partitionApi, [[marker, partitionApi.highWatermark]])
     }
     const after = open()
     await after.replay()
@@ -349,14 +349,14 @@ describe("transactions in a coordinator's state log", () => {
   })
 
   test('are replayed correctly if their marker is corrupt and the first lookup of their outcome fails', async () => {
-    const { store, stage, mark, model, open } = await scene()
+    const { partitionApi, stage, mark, model, open } = await scene()
     await now(() => stage(7, committed('g', 0, 1)))
-    const marker = store.highWatermark
+    const marker = partitionApi.highWatermark
     await now(() => mark(7, true))
-    damage(store, [[marker, store.highWatermark]])
-    const { abortedIn } = store
-    store.abortedIn = async () => {
-      store.abortedIn = abortedIn
+    damage(partitionApi, [[marker, partitionApi.highWatermark]])
+    const { abortedIn } = partitionApi
+    partitionApi.abortedIn = async () => {
+      partitionApi.abortedIn = abortedIn
       throw new TidelogError('OVERLOADED', 'the read from the object store timed out')
     }
     const after = open()
@@ -365,8 +365,8 @@ describe("transactions in a coordinator's state log", () => {
   })
 
   test('of several producers are appended together, with their markers after all records', async () => {
-    const { store, stage, mark, write, outcomes } = await scene()
-    store.hold()
+    const { partitionApi, stage, mark, write, outcomes } = await scene()
+    partitionApi.hold()
     stage(7, committed('g', 0, 1))
     write(committed('h', 0, 1))
     stage(8, committed('g', 1, 1))
@@ -376,7 +376,7 @@ describe("transactions in a coordinator's state log", () => {
     write(committed('h', 0, 2))
     await settle()
     assert.deepEqual(
-      store.batches.map(({ header }) => [header.producerId, header.recordCount]),
+      partitionApi.batches.map(({ header }) => [header.producerId, header.recordCount]),
       [
         [7, 1],
         [-1, 2],
@@ -385,18 +385,18 @@ describe("transactions in a coordinator's state log", () => {
         [8, 1],
       ],
     )
-    store.release()
+    partitionApi.release()
     await settle()
     assert.deepEqual(outcomes, Array(7).fill('NONE'))
   })
 
   test('stay pending if the write of their marker is refused', async () => {
-    const { store, stage, mark, outcomes, model } = await scene()
+    const { partitionApi, stage, mark, outcomes, model } = await scene()
     await now(() => stage(7, committed('g', 0, 1)))
-    store.markerRefusal = { error: 'NOT_ENOUGH_REPLICAS', message: '' }
+    partitionApi.markerRefusal = { error: 'NOT_ENOUGH_REPLICAS', message: '' }
     await now(() => mark(7, true))
     assert.equal(model.staged.size, 1)
-    store.markerRefusal = null
+    partitionApi.markerRefusal = null
     await now(() => mark(7, true))
     assert.deepEqual(outcomes, ['NONE', 'NOT_ENOUGH_REPLICAS', 'NONE'])
     assert.equal(model.held.size, 1)
@@ -412,7 +412,7 @@ describe("transactions in a coordinator's state log", () => {
 
 describe("replaying a coordinator's state log", () => {
   test('returns the written records in order, and releases its buffers', async () => {
-    const { store, write, model, open } = await scene()
+    const { partitionApi, write, model, open } = await scene()
     write(committed('g', 0, 1), committed('h', 0, 1))
     await settle()
     write(committed('g', 0, 2), { of: 'group', groupId: 'h', value: null })
@@ -422,14 +422,14 @@ describe("replaying a coordinator's state log", () => {
     await next.replay()
     assert.deepEqual(next.model.sorted, model.sorted)
     assert.deepEqual(next.reports, [])
-    assert.equal(store.lent, 0)
+    assert.equal(partitionApi.lent, 0)
   })
 
   test('skips and reports records of an unknown kind', async () => {
-    const { store, write, open } = await scene()
-    await append(store, [{ key: Buffer.from([0, 3, 0, 1, 97]), value: Buffer.from([0, 0]) }])
-    await append(store, [{ key: Buffer.from([0, 3, 0, 1, 98]), value: null }])
-    await append(store, [{ key: null, value: 'x' }], { control: true })
+    const { partitionApi, write, open } = await scene()
+    await append(partitionApi, [{ key: Buffer.from([0, 3, 0, 1, 97]), value: Buffer.from([0, 0]) }])
+    await append(partitionApi, [{ key: Buffer.from([0, 3, 0, 1, 98]), value: null }])
+    await append(partitionApi, [{ key: null, value: 'x' }], { control: true })
     write(committed('g', 0, 1))
     await settle()
     const { replay, model, reports } = open()
@@ -439,7 +439,7 @@ describe("replaying a coordinator's state log", () => {
   })
 
   test('keeps records of an unknown kind, so that a later compaction preserves the newest one of each key', async () => {
-    const { store, open } = await scene({ rewriteBytesMin: 4096 })
+    const { partitionApi, open } = await scene({ rewriteBytesMin: 4096 })
     const key = (name: number) => Buffer.from([0, 99, 0, 1, name])
     for (const [name, value] of [
       [97, 'old'],
@@ -447,11 +447,11 @@ describe("replaying a coordinator's state log", () => {
       [97, 'new'],
       [98, null],
     ] as const)
-      await append(store, [{ key: key(name), value }])
-    const before = store.highWatermark
+      await append(partitionApi, [{ key: key(name), value }])
+    const before = partitionApi.highWatermark
     const { replay, write } = open()
     await replay()
-    for (let at = 0; store.logStartOffset < before; at++) {
+    for (let at = 0; partitionApi.logStartOffset < before; at++) {
       assert.ok(at < 10_000, 'the log is rewritten')
       write(committed('g', 0, at, 'x'.repeat(1000)))
       await settle()
@@ -464,12 +464,12 @@ describe("replaying a coordinator's state log", () => {
   })
 
   test('continues after corrupt records, and reports the lost offsets', async () => {
-    const { store, write, open } = await scene()
+    const { partitionApi, write, open } = await scene()
     for (let i = 0; i < 6; i++) {
       write(committed('g', i, 1), committed('h', i, 1))
       await settle()
     }
-    damage(store, [
+    damage(partitionApi, [
       [offset(2), offset(6)],
       [offset(10), offset(12)],
     ])
@@ -483,15 +483,15 @@ describe("replaying a coordinator's state log", () => {
   })
 
   test('retries while reads fail with a storage error', async () => {
-    const { store, clock, write, open } = await scene()
+    const { partitionApi, clock, write, open } = await scene()
     write(committed('g', 0, 1))
     await settle()
-    store.readError = 'KAFKA_STORAGE_ERROR'
+    partitionApi.readError = 'KAFKA_STORAGE_ERROR'
     const { log, model, reports } = open()
     const replayed = log.replay(model)
     await clock.run(2500)
     assert.equal(model.held.size, 0)
-    store.readError = 'NONE'
+    partitionApi.readError = 'NONE'
     await clock.run(2500)
     await replayed
     assert.equal(model.held.size, 1)
@@ -499,10 +499,10 @@ describe("replaying a coordinator's state log", () => {
   })
 
   test('does not mistake a missing partition for an empty one, and ends when the log is closed', async () => {
-    const { store, clock, write, open } = await scene()
+    const { partitionApi, clock, write, open } = await scene()
     write(committed('g', 0, 1))
     await settle()
-    store.readError = 'UNKNOWN_TOPIC_OR_PARTITION'
+    partitionApi.readError = 'UNKNOWN_TOPIC_OR_PARTITION'
     const { log, model, reports } = open()
     let hasEnded = false
     void log.replay(model).then(() => (hasEnded = true))
@@ -514,31 +514,31 @@ describe("replaying a coordinator's state log", () => {
   })
 
   test('does not report a read that failed once and then succeeded', async () => {
-    const { store, clock, write, open } = await scene()
+    const { partitionApi, clock, write, open } = await scene()
     write(committed('g', 0, 1))
     await settle()
-    store.readError = 'KAFKA_STORAGE_ERROR'
+    partitionApi.readError = 'KAFKA_STORAGE_ERROR'
     const { log, model, reports } = open()
     const replayed = log.replay(model)
     await clock.run(500)
-    store.readError = 'NONE'
+    partitionApi.readError = 'NONE'
     await clock.run(2500)
     await replayed
     assert.deepEqual([model.held.size, reports], [1, []])
   })
 
   test('waits for a slow object store until the log is closed', async () => {
-    const { store, clock, write, open } = await scene()
+    const { partitionApi, clock, write, open } = await scene()
     write(committed('g', 0, 1))
     await settle()
-    store.lateReads = 3
+    partitionApi.lateReads = 3
     const { log, model } = open()
     const replayed = log.replay(model)
     await clock.run(2500)
     await replayed
     assert.equal(model.held.size, 1)
 
-    store.lateReads = Number.POSITIVE_INFINITY
+    partitionApi.lateReads = Number.POSITIVE_INFINITY
     const stopped = open()
     const cutOff = stopped.log.replay(stopped.model)
     await clock.run(2500)
@@ -550,11 +550,11 @@ describe("replaying a coordinator's state log", () => {
 })
 
 /** What lies there is lost. */
-function damage(store: TestPartition, holes: readonly (readonly [Offset, Offset])[]): void {
-  const read = store.read.bind(store)
-  store.read = request => {
+function damage(partitionApi: TestPartition, holes: readonly (readonly [Offset, Offset])[]): void {
+  const read = partitionApi.read.bind(partitionApi)
+  partitionApi.read = request => {
     if (holes.some(([from, to]) => request.from >= from && request.from < to)) {
-      const { highWatermark, logStartOffset } = store
+      const { highWatermark, logStartOffset } = partitionApi
       return { error: 'CORRUPT_MESSAGE', records: emptyRope, highWatermark, logStartOffset }
     }
     // Up to the next hole.
@@ -570,36 +570,36 @@ describe("a coordinator's state log that has grown", () => {
   }
 
   test('is compacted by a rewrite of its live records, which advances its start offset', async () => {
-    const { store, write, model, open } = await written(5000)
+    const { partitionApi, write, model, open } = await written(5000)
     for (let i = 0; i < 200; i++) {
       write(committed(`g${i % 3}`, 0, i))
       await settle()
     }
-    assert.ok(store.logStartOffset > 100, `the log starts at ${store.logStartOffset}`)
+    assert.ok(partitionApi.logStartOffset > 100, `the log starts at ${partitionApi.logStartOffset}`)
     const next = open()
     await next.replay()
     assert.deepEqual(next.model.sorted, model.sorted)
   })
 
   test('with no live records advances its start offset and replays as empty', async () => {
-    const { store, write, open } = await written(5000)
+    const { partitionApi, write, open } = await written(5000)
     for (let i = 0; i < 100; i++) {
       write(committed('g', 0, i), committed('g', 0, null))
       await settle()
     }
-    assert.ok(store.logStartOffset > 0)
+    assert.ok(partitionApi.logStartOffset > 0)
     const next = open()
     await next.replay()
     assert.equal(next.model.held.size, 0)
   })
 
   test('keeps the records that were written during its rewrite', async () => {
-    const { store, write, model, open } = await written(300_000)
+    const { partitionApi, write, model, open } = await written(300_000)
     const groups = Array.from({ length: 40 }, (_, i) => `group-${i}`)
     for (const group of groups) write(committed(group, 0, 0, 'x'.repeat(4000)))
     await settle()
     const before = model.sorted
-    for (let round = 1; store.logStartOffset === 0; round++) {
+    for (let round = 1; partitionApi.logStartOffset === 0; round++) {
       assert.ok(round < 100, 'it is rewritten')
       for (const group of groups) write(committed(group, round % 2, round, 'y'.repeat(4000)))
       // Fewer steps than a write takes, so that the log is never at rest.
@@ -613,11 +613,11 @@ describe("a coordinator's state log that has grown", () => {
   })
 
   test('keeps its old records until their compacted copy is durable', async () => {
-    const { store, write } = await written(3000)
-    const append = store.append.bind(store)
+    const { partitionApi, write } = await written(3000)
+    const append = partitionApi.append.bind(partitionApi)
     const rewrites = Promise.withResolvers<void>()
     // Writes are of one record here, and what is rewritten of two.
-    store.append = async (batch, acks) => {
+    partitionApi.append = async (batch, acks) => {
       if (batch.header.recordCount > 1) await rewrites.promise
       return append(batch, acks)
     }
@@ -625,10 +625,10 @@ describe("a coordinator's state log that has grown", () => {
       write(committed('g', i % 2, i))
       await settle()
     }
-    assert.equal(store.logStartOffset, 0)
+    assert.equal(partitionApi.logStartOffset, 0)
     rewrites.resolve()
     await settle()
-    assert.ok(store.logStartOffset > 0)
+    assert.ok(partitionApi.logStartOffset > 0)
   })
 
   test('keeps its old records until the object store has their compacted copy', async () => {
@@ -638,27 +638,28 @@ describe("a coordinator's state log that has grown", () => {
       asked++
       return stored.promise
     }
-    const { store, write, replay } = await scene({ rewriteBytesMin: 3000, whenStored })
+    const { partitionApi, write, replay } = await scene({ rewriteBytesMin: 3000, whenStored })
     await replay()
     for (let i = 0; i < 300; i++) {
       write(committed('g', i % 2, i))
       await settle()
     }
-    assert.equal(store.logStartOffset, 0)
+    assert.equal(partitionApi.logStartOffset, 0)
     assert.equal(asked, 1)
     stored.resolve(true)
     await settle()
-    assert.ok(store.logStartOffset > 0)
+    assert.ok(partitionApi.logStartOffset > 0)
   })
 
   test('is still compacted at the usual number of segments after one slow upload to the object store', async t => {
     const stored = Promise.withResolvers<boolean>()
     const whenStored = t.mock.fn(() => stored.promise)
-    const { store, clock, write, replay } = await scene({ whenStored })
+    const { partitionApi, clock, write, replay } = await scene({ whenStored })
     await replay()
     // Each record has a segment of its own.
-    const sealed = (_: unknown, at: number) => ({ state: 'sealed', base: store.logStartOffset + at })
-    store.segments = () => Array.from({ length: store.highWatermark - store.logStartOffset }, sealed) as never
+    const sealed = (_: unknown, at: number) => ({ state: 'sealed', base: partitionApi.logStartOffset + at })
+    partitionApi.segments = () =>
+      Array.from({ length: partitionApi.highWatermark - partitionApi.logStartOffset }, sealed) as never
     for (let i = 0; i < 60; i++) {
       if (i === 45) stored.resolve(true)
       clock.advance(1000)
@@ -670,7 +671,7 @@ describe("a coordinator's state log that has grown", () => {
 
   for (const tooMany of ['bytes', 'segments'])
     test(`to too many ${tooMany} is compacted by the next leader, even if no client writes to it`, async () => {
-      const { store, clock, log, model, write, stage, replay } = await scene()
+      const { partitionApi, clock, log, model, write, stage, replay } = await scene()
       await replay()
       stage(7, committed('h', 0, 1))
       for (let i = 0; i < 60; i++) {
@@ -679,31 +680,31 @@ describe("a coordinator's state log that has grown", () => {
       }
       await log.close()
       const sealed = (_: unknown, base: number) => ({ state: 'sealed', base })
-      if (tooMany === 'segments') store.segments = () => Array.from({ length: 30 }, sealed) as never
+      if (tooMany === 'segments') partitionApi.segments = () => Array.from({ length: 30 }, sealed) as never
       const lead = async (forMs: number) => {
-        const next = openLog(store, clock, tooMany === 'bytes' ? { rewriteBytesMin: 3000 } : {})
+        const next = openLog(partitionApi, clock, tooMany === 'bytes' ? { rewriteBytesMin: 3000 } : {})
         await next.replay()
         assert.deepEqual(next.model.sorted, model.sorted)
         await clock.run(forMs)
         await next.log.close()
         await clock.run(60_000)
       }
-      const end = store.highWatermark
+      const end = partitionApi.highWatermark
       await lead(0)
-      assert.equal(store.highWatermark, end)
+      assert.equal(partitionApi.highWatermark, end)
       await lead(60_000)
-      assert.equal(store.highWatermark, end + model.sorted.length)
-      assert.ok(store.logStartOffset > 0)
+      assert.equal(partitionApi.highWatermark, end + model.sorted.length)
+      assert.ok(partitionApi.logStartOffset > 0)
       await lead(0)
     })
 
   test('is unchanged if the write of its compacted copy is refused, and is compacted later', async () => {
-    const { store, clock, write, outcomes, model, open } = await written(3000)
+    const { partitionApi, clock, write, outcomes, model, open } = await written(3000)
     let appends = 0
-    const append = store.append.bind(store)
+    const append = partitionApi.append.bind(partitionApi)
     const refused = async () => ({ error: 'KAFKA_STORAGE_ERROR', message: 'full' }) as const
     // Writes are of one record here, and what is rewritten of two.
-    store.append = (batch, acks) => {
+    partitionApi.append = (batch, acks) => {
       appends++
       return batch.header.recordCount > 1 ? refused() : append(batch, acks)
     }
@@ -711,40 +712,40 @@ describe("a coordinator's state log that has grown", () => {
       write(committed('g', i % 2, i))
       await settle()
     }
-    assert.equal(store.logStartOffset, 0)
+    assert.equal(partitionApi.logStartOffset, 0)
     assert.equal(appends, 101, 'the rewrite is tried once')
     assert.ok(outcomes.every(error => error === 'NONE'))
-    store.append = append
+    partitionApi.append = append
     clock.advance(11_000)
     write(committed('g', 0, 100))
     await settle()
-    assert.ok(store.logStartOffset > 0)
+    assert.ok(partitionApi.logStartOffset > 0)
     const next = open()
     await next.replay()
     assert.deepEqual(next.model.sorted, model.sorted)
   })
 
   test('is compacted again after a delay if deleting its old records fails', async () => {
-    const { store, clock, write } = await written(3000)
-    store.deleteRefusal = 'KAFKA_STORAGE_ERROR'
+    const { partitionApi, clock, write } = await written(3000)
+    partitionApi.deleteRefusal = 'KAFKA_STORAGE_ERROR'
     for (let i = 0; i < 100; i++) {
       write(committed('g', 0, i))
       await settle()
     }
-    assert.equal(store.logStartOffset, 0)
-    assert.equal(store.batches.length, 101, 'once')
-    store.deleteRefusal = null
+    assert.equal(partitionApi.logStartOffset, 0)
+    assert.equal(partitionApi.batches.length, 101, 'once')
+    partitionApi.deleteRefusal = null
     clock.advance(11_000)
     write(committed('g', 0, 100))
     await settle()
-    assert.ok(store.logStartOffset > 0)
+    assert.ok(partitionApi.logStartOffset > 0)
   })
 
   test('is compacted again after a delay if deleting its old records times out', async () => {
-    const { store, clock, write, failures } = await written(3000)
-    const { deleteRecords } = store
+    const { partitionApi, clock, write, failures } = await written(3000)
+    const { deleteRecords } = partitionApi
     let asked = 0
-    store.deleteRecords = () => {
+    partitionApi.deleteRecords = () => {
       asked++
       return Promise.reject(new TidelogError('TIMED_OUT', 'there is no majority'))
     }
@@ -752,24 +753,24 @@ describe("a coordinator's state log that has grown", () => {
       write(committed('g', 0, i))
       await settle()
     }
-    assert.deepEqual([asked, store.logStartOffset, failures], [1, 0, []])
-    store.deleteRecords = deleteRecords
+    assert.deepEqual([asked, partitionApi.logStartOffset, failures], [1, 0, []])
+    partitionApi.deleteRecords = deleteRecords
     clock.advance(11_000)
     write(committed('g', 0, 100))
     await settle()
-    assert.ok(store.logStartOffset > 0)
+    assert.ok(partitionApi.logStartOffset > 0)
   })
 
   test('replays to the same state after random writes, transactions, failures and compactions', async () => {
     for (let seed = 1; seed <= 15; seed++) {
       const prng = new Prng(seed)
-      const { store, clock, open } = await scene({
+      const { partitionApi, clock, open } = await scene({
         rewriteBytesMin: prng.pick([500, 3000, 20_000]),
         rewriteBatchBytes: prng.pick([200, 2000, 1 << 20]),
       })
       let now = open()
-      const append = store.append.bind(store)
-      store.append = async (batch, acks) => {
+      const append = partitionApi.append.bind(partitionApi)
+      partitionApi.append = async (batch, acks) => {
         if (prng.chance(0.05)) return { error: 'KAFKA_STORAGE_ERROR', message: 'no room' }
         const appended = append(batch, acks)
         for (let turns = prng.between(0, 5); turns > 0; turns--) await null
@@ -797,9 +798,9 @@ describe("a coordinator's state log that has grown", () => {
 })
 
 test("replaying a coordinator's state log reports a compressed batch, which only another program can have written", async () => {
-  const { store, open } = await scene()
+  const { partitionApi, open } = await scene()
   const compression = { codec: 'gzip', compress: gzipSync } as const
-  await append(store, [{ key: 'k', value: 'v' }], { compression })
+  await append(partitionApi, [{ key: 'k', value: 'v' }], { compression })
   const { replay, reports } = open()
   await replay()
   assert.match(reports.join(), /compressed/)

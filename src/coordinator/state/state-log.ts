@@ -192,19 +192,22 @@ export class CoordinatorStateLog<R> {
    * supply the records, or until the log is closed. Rejects with `OutdatedReplay` if the log start offset passes it.
    */
   async replay(to: ReplayHandler<R>): Promise<void> {
-    const { store } = this.#deps
-    while (!store.isReady && !this.#isOver()) await sleep(this.#deps.clock, notReadyMs)
-    const end = store.highWatermark
+    const { partitionApi } = this.#deps
+    while (!partitionApi.isReady && !this.#isOver()) await sleep(this.#deps.clock, notReadyMs)
+    const end = partitionApi.highWatermark
     const replaying: Replaying<R> = { to, odd: new UnreadableRecordCounts(), open: new Map() }
     const { odd, open } = replaying
     let hasLost = false
     let lostFrom: Offset | null = null
     let failedReads = 0
-    for (let at = store.logStartOffset; at < end && !this.#isOver(); ) {
+    for (let at = partitionApi.logStartOffset; at < end && !this.#isOver(); ) {
       const outcome = await this.#read(at)
-      if (outcome.error !== 'NONE' && at < store.logStartOffset) throw new OutdatedReplay()
+      if (outcome.error !== 'NONE' && at < partitionApi.logStartOffset) throw new OutdatedReplay()
       // No replica of this segment is left. Keep waiting: only the operator may decide to continue without it.
-      if (outcome.error === 'CORRUPT_MESSAGE' && store.redundancy.unreadable.some(range => isWithin(range, at))) {
+      if (
+        outcome.error === 'CORRUPT_MESSAGE' &&
+        partitionApi.redundancy.unreadable.some(range => isWithin(range, at))
+      ) {
         await sleep(this.#deps.clock, retryReadMs)
         continue
       }
@@ -240,7 +243,7 @@ export class CoordinatorStateLog<R> {
       await nextTurn(this.#deps.clock)
     }
     if (lostFrom !== null) this.#reportLoss(lostFrom, end)
-    const gaps = store.segments().filter(one => isGivenUp(one) && one.state === 'sealed')
+    const gaps = partitionApi.segments().filter(one => isGivenUp(one) && one.state === 'sealed')
     for (const gap of gaps) this.#reportLoss(gap.base, gap.end as Offset)
     if (hasLost || gaps.length > 0) for (const each of open.values()) await this.#endAsItDid(each, to)
     for (const sentence of odd.sentences()) this.#deps.report(`${this.#deps.name}: ${sentence}`)
@@ -276,7 +279,7 @@ export class CoordinatorStateLog<R> {
 
   /** The producer's open transaction in this partition, or null if it has none. */
   openTransaction(producerId: number): OpenTransaction | null {
-    return this.#deps.store.openTransaction(producerId)
+    return this.#deps.partitionApi.openTransaction(producerId)
   }
 
   /** Fails the queued writes, and waits up to `closeMsMax` for the appends in flight. */
@@ -395,20 +398,20 @@ export class CoordinatorStateLog<R> {
   }
 
   async #append(records: readonly KeyAndValue[], producer: ProducerIdentity | null): Promise<AppendOutcome> {
-    const { store, clock } = this.#deps
+    const { partitionApi, clock } = this.#deps
     if (this.#isOver()) return notOurs
     const staged = producer === null ? {} : { ...producer, transactional: true }
     const bytes = buildBatch(records, { baseTimestamp: clock.nowMs(), ...staged })
     // A failed append may have reached the log too.
     for (const record of records) this.#outdated.note(record)
-    const outcome = await store.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)
+    const outcome = await partitionApi.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)
     if (outcome.error === 'NONE') this.#bytes += bytes.length
     return outcome
   }
 
   async #mark(marker: TransactionMarker): Promise<KafkaErrorName> {
     if (this.#isOver()) return notOurs.error
-    const { error } = await this.#deps.store.appendMarker(marker)
+    const { error } = await this.#deps.partitionApi.appendMarker(marker)
     if (error === 'NONE') this.#bytes += markerBytes
     return error
   }
@@ -418,7 +421,7 @@ export class CoordinatorStateLog<R> {
       if (!this.#isRewriteDue()) return
       // A segment can be deleted only as a whole, so a rewrite that erases begins a new one.
       const erased = this.#mustErase ? this.#outdated.beginErasing() : null
-      const sealing = erased && this.#deps.store.seal().then(() => 'sealed')
+      const sealing = erased && this.#deps.partitionApi.seal().then(() => 'sealed')
       if (sealing !== null) await within(this.#deps.clock, sealMsMax, sealing)
       const left = this.#pieces()
       this.#rewrite = { left, bytesBefore: this.#bytes, from: null, bytes: 0, erased }
@@ -490,16 +493,16 @@ export class CoordinatorStateLog<R> {
    * there is no live state, the log start offset moves to the end of the log.
    */
   async #moveStart({ from, bytesBefore, bytes, erased }: Rewrite): Promise<void> {
-    const { store } = this.#deps
-    const start = from ?? store.highWatermark
+    const { partitionApi } = this.#deps
+    const start = from ?? partitionApi.highWatermark
     this.#movingStart = true
     try {
-      this.#segments.noteRewrite(store, start)
+      this.#segments.noteRewrite(partitionApi, start)
       if ((await this.#deps.whenStored?.()) === false || this.#isOver()) {
         this.#rewriteLater()
         return
       }
-      const { logStartOffset } = await store.deleteRecords(start)
+      const { logStartOffset } = await partitionApi.deleteRecords(start)
       if (logStartOffset < start) {
         this.#rewriteLater()
         return
@@ -521,7 +524,7 @@ export class CoordinatorStateLog<R> {
   }
 
   async #read(from: Offset): Promise<ReadOutcome> {
-    return this.#deps.store.read({ from, bytesMax: readBytesMax, minOne: true })
+    return this.#deps.partitionApi.read({ from, bytesMax: readBytesMax, minOne: true })
   }
 
   /**
@@ -529,8 +532,8 @@ export class CoordinatorStateLog<R> {
    * again, so its staged records would otherwise wait forever.
    */
   async #endAsItDid({ producer, firstOffset }: Open, to: ReplayHandler<R>): Promise<void> {
-    const { store } = this.#deps
-    if (store.openTransaction(producer.producerId) !== null) return
+    const { partitionApi } = this.#deps
+    if (partitionApi.openTransaction(producer.producerId) !== null) return
     const aborted = await this.#abortedAt(firstOffset)
     if (aborted === null) return
     const isCommit = aborted.every(({ producerId }) => producerId !== producer.producerId)
@@ -544,7 +547,7 @@ export class CoordinatorStateLog<R> {
   async #abortedAt(offset: Offset): Promise<readonly AbortedTransaction[] | null> {
     while (!this.#isOver()) {
       try {
-        return await this.#deps.store.abortedIn(offset, advance(offset, 1))
+        return await this.#deps.partitionApi.abortedIn(offset, advance(offset, 1))
       } catch (error) {
         if (!canWait(error)) throw error
         await sleep(this.#deps.clock, retryReadMs)

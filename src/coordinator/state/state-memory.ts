@@ -4,7 +4,7 @@
  */
 import { bytesText } from '../../base/bytes-text.ts'
 import { withinBudget } from '../../base/memory-budget.ts'
-import type { BrokerConfigName } from '../../config/broker-config-table.ts'
+import type { BrokerConfigName } from '../../config/broker-config-list.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'

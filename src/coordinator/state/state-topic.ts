@@ -8,7 +8,7 @@
  * recovers from the log everything that the shard acknowledged.
  */
 import type { NodeId, TopicId } from '../../base/ids.ts'
-import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Storage, Topic } from '../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { OutdatedReplay } from './state-log.ts'
 
@@ -69,20 +69,20 @@ export class CoordinatorTopicPartitions<P extends StateShard> {
 
   /** The shard of a partition that this node leads, created if necessary. Null if another node or no node leads it. */
   led(index: number): LedShard<P> | null {
-    const store = this.#topic.partitions[index] as PartitionStore
+    const partitionApi = this.#topic.partitions[index] as PartitionApi
     const led = this.#led[index] ?? null
     if (led?.isOurs() && !this.#isClosed) return led
     if (led !== null) this.#end(index, led)
-    const leads = store.leader === this.#deps.storage.nodeId && !this.#isClosed
-    return leads ? this.#begin(index, store) : null
+    const leads = partitionApi.leader === this.#deps.storage.nodeId && !this.#isClosed
+    return leads ? this.#begin(index, partitionApi) : null
   }
 
   leaderOf(index: number): NodeId {
-    return (this.#topic.partitions[index] as PartitionStore).leader
+    return (this.#topic.partitions[index] as PartitionApi).leader
   }
 
   epochOf(index: number): number {
-    return (this.#topic.partitions[index] as PartitionStore).leaderEpoch
+    return (this.#topic.partitions[index] as PartitionApi).leaderEpoch
   }
 
   all(): readonly LedShard<P>[] {
@@ -97,13 +97,13 @@ export class CoordinatorTopicPartitions<P extends StateShard> {
     await Promise.all(all.map(({ shard }) => shard.close('COORDINATOR_NOT_AVAILABLE')))
   }
 
-  #begin(index: number, store: PartitionStore): LedShard<P> {
+  #begin(index: number, partitionApi: PartitionApi): LedShard<P> {
     const { storage } = this.#deps
-    const { leaderEpoch } = store
+    const { leaderEpoch } = partitionApi
     // A standalone broker may begin a new leader epoch while it runs. The shard stays valid, because no other node can
     // have written in between.
-    const isSame = () => store.leaderEpoch === leaderEpoch || storage.nodes().length === 1
-    const isOurs = () => store.leader === storage.nodeId && isSame()
+    const isSame = () => partitionApi.leaderEpoch === leaderEpoch || storage.nodes().length === 1
+    const isOurs = () => partitionApi.leader === storage.nodeId && isSame()
     const shard = this.#deps.newShard(this.#topic, index, isOurs)
     const led = { isOurs, shard, loading: Promise.withResolvers<'settled'>() }
     this.#led[index] = led

@@ -373,7 +373,7 @@ export class TransactionCoordinator implements AsyncDisposable {
 
   #newShard(topic: Topic, index: number, isOurs: () => boolean): TransactionShard {
     const { storage, clock, onReport = () => {}, onEvent = () => {} } = this.#deps
-    const store = topic.partitions[index] as Topic['partitions'][number]
+    const partitionApi = topic.partitions[index] as Topic['partitions'][number]
     const fail = (error: unknown) => this.#requests.fail(error)
     const own = { topicId: topic.id, index }
     const restored = new RestoredTransactionOutcomes(
@@ -387,7 +387,7 @@ export class TransactionCoordinator implements AsyncDisposable {
       log: live =>
         new CoordinatorStateLog({
           name: `${transactionTopicName}-${index}`,
-          store,
+          partitionApi,
           clock,
           isOurs,
           batchBytesMax: () => storage.topicById(topic.id)?.settings.maxMessageBytes ?? topic.settings.maxMessageBytes,
@@ -406,8 +406,8 @@ export class TransactionCoordinator implements AsyncDisposable {
           fail,
         }),
       markers: this.#markers,
-      place: () => ({ index, leaderEpoch: isOurs() ? store.leaderEpoch : -1 }),
-      coordinatorEpoch: () => store.leaderEpoch,
+      place: () => ({ index, leaderEpoch: isOurs() ? partitionApi.leaderEpoch : -1 }),
+      coordinatorEpoch: () => partitionApi.leaderEpoch,
       restored,
       answer: (request, answer) => this.#requests.answer(request, answer),
       onNews: (transactionalId, news) => onEvent({ event: 'transaction', transactionalId, news }),

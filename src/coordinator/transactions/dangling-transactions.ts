@@ -12,7 +12,7 @@ import { transactionTopicName } from '../../cluster/commands.ts'
 import { isLinked } from '../../config/topic-link.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
-import type { ActiveProducer, ChangedTopics, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import type { ActiveProducer, ChangedTopics, PartitionApi, Storage, Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import { nodeApi } from '../../wire/internal/peer-api.ts'
@@ -70,7 +70,7 @@ export class DanglingTransactions {
   readonly #lifetime: ServiceLifetime
   readonly #deps: DanglingTransactionsDeps
   /** For each partition, the leader epoch in which it was found to have no dangling transactions left. */
-  readonly #done = new WeakMap<PartitionStore, number>()
+  readonly #done = new WeakMap<PartitionApi, number>()
   #isChecking = false
 
   constructor(deps: DanglingTransactionsDeps) {
@@ -130,7 +130,7 @@ export class DanglingTransactions {
     return isDone
   }
 
-  async #endIn(topic: Topic, partition: PartitionStore): Promise<boolean> {
+  async #endIn(topic: Topic, partition: PartitionApi): Promise<boolean> {
     const { history } = this.#deps.storage
     const id = { topicId: topic.id, index: partition.index }
     const end = leftOpenEnd(history, id) ?? (0 as Offset)
@@ -149,7 +149,7 @@ export class DanglingTransactions {
 
   async #end(
     { name }: Topic,
-    { index }: PartitionStore,
+    { index }: PartitionApi,
     { producerId, producerEpoch, coordinatorEpoch }: ActiveProducer,
     isCommit: boolean,
   ): Promise<boolean> {

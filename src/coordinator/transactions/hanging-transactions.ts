@@ -9,7 +9,7 @@
  */
 import { transactionTopicName } from '../../cluster/commands.ts'
 import { isLinked } from '../../config/topic-link.ts'
-import type { ActiveProducer, PartitionStore } from '../../engine/api/storage.ts'
+import type { ActiveProducer, PartitionApi } from '../../engine/api/storage.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import type { NodeProblem } from '../../wire/internal/cluster-findings.ts'
 import { nodeApi } from '../../wire/internal/peer-api.ts'
@@ -43,7 +43,7 @@ const overdueMs = 60_000
 
 interface Watched {
   readonly topic: string
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   readonly producer: ActiveProducer
   readonly leaderEpoch: number
   /** When this node first saw the transaction open. */

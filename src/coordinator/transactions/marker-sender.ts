@@ -10,7 +10,7 @@ import { backoffMs } from '../../base/backoff.ts'
 import { queueMicrotask } from '../../base/fake-timers.ts'
 import type { NodeId } from '../../base/ids.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
-import type { PartitionStore, Storage, TransactionMarker } from '../../engine/api/storage.ts'
+import type { PartitionApi, Storage, TransactionMarker } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import { transactionApis } from '../../wire/api-keys.ts'
@@ -94,22 +94,22 @@ export class MarkerSender {
 
   #begin(errand: MarkerDelivery): void {
     if (this.#lifetime.isOver || errand.of.isOver()) return
-    const store = this.#storeOf(errand)
-    if (store === undefined) {
+    const partitionApi = this.#logOf(errand)
+    if (partitionApi === undefined) {
       // The topic has been deleted, so no marker is needed. This node's metadata cannot be lagging: it had the topic
       // when the partition was added to the transaction.
       queueMicrotask(() => this.#finish(errand))
       return
     }
-    errand.leader = store.leader
+    errand.leader = partitionApi.leader
     errand.attempts++
     const { storage } = this.#deps
-    if (store.leader === storage.nodeId) void this.#writeHere(errand)
-    else if (store.leader < 0) this.#retry(errand)
-    else this.#enqueue(store.leader, errand)
+    if (partitionApi.leader === storage.nodeId) void this.#writeHere(errand)
+    else if (partitionApi.leader < 0) this.#retry(errand)
+    else this.#enqueue(partitionApi.leader, errand)
   }
 
-  #storeOf({ place }: MarkerDelivery): PartitionStore | undefined {
+  #logOf({ place }: MarkerDelivery): PartitionApi | undefined {
     return this.#deps.storage.topicByName(place.topic)?.partitions[place.partition]
   }
 
@@ -195,8 +195,8 @@ export class MarkerSender {
     const all = this.#later
     this.#later = []
     for (const errand of all) {
-      const store = this.#storeOf(errand)
-      const isDue = nowMs >= errand.notBeforeMs || store === undefined || store.leader !== errand.leader
+      const partitionApi = this.#logOf(errand)
+      const isDue = nowMs >= errand.notBeforeMs || partitionApi === undefined || partitionApi.leader !== errand.leader
       if (isDue) this.#begin(errand)
       else if (!errand.of.isOver()) this.#later.push(errand)
     }

@@ -5,7 +5,7 @@
 
 import { isLinked } from '../../config/topic-link.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
-import type { PartitionStore, Storage, TransactionMarker } from '../../engine/api/storage.ts'
+import type { PartitionApi, Storage, TransactionMarker } from '../../engine/api/storage.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { TopicPartition } from './requests.ts'
 import { leftOpenEnd } from './restored-outcomes.ts'
@@ -23,9 +23,9 @@ const underWayMax = 100_000
 export class MarkerWriter {
   readonly #deps: MarkerWriterDeps
   readonly #underWay = new Map<string, Promise<KafkaErrorName>>()
-  readonly #verifications = new WeakMap<PartitionStore, TransactionVerifications>()
+  readonly #verifications = new WeakMap<PartitionApi, TransactionVerifications>()
   /** The first offsets of restored transactions that their coordinators are going to end. */
-  readonly #ongoing = new WeakMap<PartitionStore, Set<number>>()
+  readonly #ongoing = new WeakMap<PartitionApi, Set<number>>()
 
   constructor(deps: MarkerWriterDeps) {
     this.#deps = deps
@@ -35,11 +35,11 @@ export class MarkerWriter {
    * Returns a data partition's pending checks that it belongs to a producer's transaction (KIP-890). The group
    * coordinator tracks those of `__consumer_offsets`.
    */
-  verificationsOf(store: PartitionStore): TransactionVerifications {
-    const known = this.#verifications.get(store)
+  verificationsOf(partitionApi: PartitionApi): TransactionVerifications {
+    const known = this.#verifications.get(partitionApi)
     if (known !== undefined) return known
     const verifications = new TransactionVerifications()
-    this.#verifications.set(store, verifications)
+    this.#verifications.set(partitionApi, verifications)
     return verifications
   }
 
@@ -62,12 +62,12 @@ export class MarkerWriter {
   }
 
   /** Lets a transaction that a restore left open go on, because its coordinator still has it. */
-  leaveToCoordinator(store: PartitionStore, firstOffset: number): void {
-    this.#ongoing.set(store, (this.#ongoing.get(store) ?? new Set<number>()).add(firstOffset))
+  leaveToCoordinator(partitionApi: PartitionApi, firstOffset: number): void {
+    this.#ongoing.set(partitionApi, (this.#ongoing.get(partitionApi) ?? new Set<number>()).add(firstOffset))
   }
 
-  isLeftToCoordinator(store: PartitionStore, firstOffset: number): boolean {
-    return this.#ongoing.get(store)?.has(firstOffset) === true
+  isLeftToCoordinator(partitionApi: PartitionApi, firstOffset: number): boolean {
+    return this.#ongoing.get(partitionApi)?.has(firstOffset) === true
   }
 
   #isLinked({ topic }: TopicPartition): boolean {
@@ -86,25 +86,25 @@ export class MarkerWriter {
     const { storage } = this.#deps
     const { history } = storage
     const found = storage.topicByName(topic)
-    const store = found?.partitions[partition]
-    const end = found && store && leftOpenEnd(history, { topicId: found.id, index: partition })
-    if (end == null || store === undefined) return false
+    const partitionApi = found?.partitions[partition]
+    const end = found && partitionApi && leftOpenEnd(history, { topicId: found.id, index: partition })
+    if (end == null || partitionApi === undefined) return false
     // A new leader reports no last stable offset until it has loaded its producer state. Until then, assume that the
     // restore left a transaction open.
-    if (store.lastStableOffset === null) return true
-    const firstOffset = store.openTransaction(producerId)?.firstOffset ?? end
-    return firstOffset < end && !this.isLeftToCoordinator(store, firstOffset)
+    if (partitionApi.lastStableOffset === null) return true
+    const firstOffset = partitionApi.openTransaction(producerId)?.firstOffset ?? end
+    return firstOffset < end && !this.isLeftToCoordinator(partitionApi, firstOffset)
   }
 
   async #write({ topic, partition }: TopicPartition, marker: TransactionMarker): Promise<KafkaErrorName> {
     const { storage, groups } = this.#deps
-    const store = storage.topicByName(topic)?.partitions[partition]
-    if (store === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
-    if (store.leader !== storage.nodeId) return 'NOT_LEADER_OR_FOLLOWER'
+    const partitionApi = storage.topicByName(topic)?.partitions[partition]
+    if (partitionApi === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
+    if (partitionApi.leader !== storage.nodeId) return 'NOT_LEADER_OR_FOLLOWER'
     if (topic === offsetsTopicName) return groups.appendMarker(partition, marker)
-    const hasCome = this.verificationsOf(store).markerComes(marker)
+    const hasCome = this.verificationsOf(partitionApi).markerComes(marker)
     try {
-      return (await store.appendMarker(marker)).error
+      return (await partitionApi.appendMarker(marker)).error
     } finally {
       hasCome()
     }

@@ -1,4 +1,4 @@
-/** Packs the state of an idle transactional id into about 25 bytes (`state/packed-table.ts`). */
+/** Packs the state of an idle transactional id into about 25 bytes (`state/packed-map.ts`). */
 import { noPartitions } from './partition-sets.ts'
 import type { StoredState, StoredTransaction } from './transaction-record.ts'
 

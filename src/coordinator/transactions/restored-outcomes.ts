@@ -12,7 +12,8 @@ import type { StoredTransaction, TransactionRecord } from './transaction-record.
 
 /** The offset below which a restore may have left transactions without their markers. Null if there was no restore. */
 export function leftOpenEnd(history: History, id: PartitionId): Offset | null {
-  const [ofStore, ofBackups] = [history.restoredEnd(id), history.generationStart?.(id) ?? null]
+  const ofStore = history.restoredEnd(id)
+  const ofBackups = history.generationStart?.(id) ?? null
   return ofStore === null || ofBackups === null ? (ofStore ?? ofBackups) : (Math.max(ofStore, ofBackups) as Offset)
 }
 

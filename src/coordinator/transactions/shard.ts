@@ -14,7 +14,7 @@ import { type Clock, deletionTimeMs, mayDeleteByAge } from '../../io/clock.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { DeadlineTimers, type Timed } from '../state/deadlines.ts'
 import { PacedSweeps } from '../state/paced-sweeps.ts'
-import { PackedTable } from '../state/packed-table.ts'
+import { PackedMap } from '../state/packed-map.ts'
 import type { CoordinatorStateLog } from '../state/state-log.ts'
 import type { Live } from '../state/state-log-deps.ts'
 import type { StateShard } from '../state/state-topic.ts'
@@ -69,9 +69,9 @@ export class TransactionShard implements StateShard {
   readonly #deps: TransactionShardDeps
   readonly #log: CoordinatorStateLog<TransactionRecord>
   readonly #deadlines: DeadlineTimers<TransactionEntry>
-  /** An id is in one of these two tables. Only an idle id is packed, so no callback holds its former object. */
+  /** An id is in one of these two maps. Only an idle id is packed, so no callback holds its former object. */
   readonly #kept = new Map<string, TransactionEntry>()
-  readonly #packed = new PackedTable()
+  readonly #packed = new PackedMap()
   readonly #sweeps: PacedSweeps
   #isLoaded = false
   #closed = false

@@ -140,19 +140,19 @@ function impliedFormerEpoch(state: StoredState, body: Body<typeof transactionLog
 
 const versionBytes = 2
 
-function encode<M extends Message>(table: M, version: number, body: Draft<M>): Buffer {
+function encode<M extends Message>(schema: M, version: number, body: Draft<M>): Buffer {
   const to = new WireWriter()
   to.int16(version)
-  writeBody(table, version, to, body)
+  writeBody(schema, version, to, body)
   return flattenRope(to.finish())
 }
 
-function decode<M extends Message>(table: M, bytes: Buffer): Body<M> {
+function decode<M extends Message>(schema: M, bytes: Buffer): Body<M> {
   if (bytes.length < versionBytes) throw new ProtocolError('a key or value is too short for its version')
   const version = bytes.readInt16BE(0)
-  if (!supportsVersion(table, version)) throw new ProtocolError(`a ${table.name} has the unknown version ${version}`)
+  if (!supportsVersion(schema, version)) throw new ProtocolError(`a ${schema.name} has the unknown version ${version}`)
   const from = new WireReader(ropeOf(bytes.subarray(versionBytes)), never)
-  const body = readBody(table, version, from)
+  const body = readBody(schema, version, from)
   from.finish()
   return body
 }

@@ -12,13 +12,13 @@ import { queueOpener } from '../../clients/queue/queue.ts'
 import type { OpenQueue } from '../../clients/queue/queue-types.ts'
 import { type NodeIdentity, newIdentity, randomId, saveIdentity } from '../../cluster/identity.ts'
 import type { DepartureRequest } from '../../engine/api/departures.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import type { Engine } from '../../engine/engine.ts'
 import { isQuorumComplete } from '../../engine/quorum.ts'
 import { sleep } from '../../io/clock.ts'
+import { InProcessNetwork } from '../../node/in-process-network.ts'
 import { admit } from '../../node/joining/admission.ts'
 import { joiningDiskId, saveAdmission } from '../../node/joining/join.ts'
-import { InProcessLinks } from '../../node/links.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { nodeRandom } from '../../platform/random.ts'
 import { setImmediate } from '../../platform/real-time.ts'
@@ -105,7 +105,7 @@ export class TestCluster implements AsyncDisposable {
   #adding = 0
   /** The Raft voters, as last reported by a running broker. */
   #voters: readonly number[]
-  readonly #links: InProcessLinks
+  readonly #network: InProcessNetwork
   readonly #balancer: TcpBalancer | null
   readonly #shared: Pick<MemberDeps, 'clock' | 'testClock' | 'starts' | 'serving' | 'majority'>
   readonly #brokersClock = new SharedClock(nodeClock)
@@ -114,13 +114,13 @@ export class TestCluster implements AsyncDisposable {
 
   private constructor(
     members: Map<number, ClusterMember>,
-    links: InProcessLinks,
+    network: InProcessNetwork,
     { options, removeStore }: WithStore<CheckedClusterOptions>,
     given: ClusterStartOptions,
     balancer: TcpBalancer | null,
   ) {
     this.#members = members
-    this.#links = links
+    this.#network = network
     this.#options = options
     this.#given = given
     this.#removeStore = removeStore
@@ -146,17 +146,17 @@ export class TestCluster implements AsyncDisposable {
     const { options } = checked
     const { onFatal } = given
     const { nodeIds, memoryBytesMax } = options
-    const links = new InProcessLinks(nodeIds, (_from, _to, arrive) => void setImmediate(arrive))
+    const network = new InProcessNetwork(nodeIds, (_from, _to, arrive) => void setImmediate(arrive))
     const clusterId = randomId(nodeRandom)
     const members = new Map<number, ClusterMember>()
-    const cluster = new TestCluster(members, links, checked, given, balancer)
+    const cluster = new TestCluster(members, network, checked, given, balancer)
     for (const nodeId of nodeIds) {
       const disk = new MemoryDisk(memoryBytesMax)
       // The first broker founds the cluster, and the others join it.
       const isGuest = nodeId !== nodeIds[0]
       if (options.settings.isStateless !== true)
         await saveIdentity(disk, { ...newIdentity(nodeRandom, nodeId), clusterId, isGuest })
-      members.set(nodeId, new ClusterMember({ nodeId, disk, links, options, nodeIds, onFatal, ...cluster.#shared }))
+      members.set(nodeId, new ClusterMember({ nodeId, disk, network, options, nodeIds, onFatal, ...cluster.#shared }))
     }
     try {
       await cluster.#awake.during(async () => {
@@ -262,14 +262,14 @@ export class TestCluster implements AsyncDisposable {
     const disk = new MemoryDisk(this.#options.memoryBytesMax)
     this.#adding++
     // A stateless broker starts with an empty disk and finds its cluster without a join.
-    const free = (Math.max(...this.#links.nodeIds, ...this.#members.keys()) + this.#adding) as NodeId
+    const free = (Math.max(...this.#network.nodeIds, ...this.#members.keys()) + this.#adding) as NodeId
     const joining = this.#options.settings.isStateless === true ? Promise.resolve({ nodeId: free }) : this.#join(disk)
     const { nodeId } = await joining.finally(() => this.#adding--)
     this.#assertOpen()
     // Take only the broker configs and rack from the new options. The other settings, such as the TLS certificates,
     // stay the cluster's.
     const own = { ...this.#options, settings: { ...this.#options.settings, broker: settings.broker }, racks }
-    const deps = { nodeId, disk, links: this.#links, options: own, nodeIds: [nodeId], onFatal: this.#given.onFatal }
+    const deps = { nodeId, disk, network: this.#network, options: own, nodeIds: [nodeId], onFatal: this.#given.onFatal }
     const member = new ClusterMember({ ...deps, ...this.#shared })
     this.#members.set(nodeId, member)
     await withWorkingSockets(() => this.#awake.during(() => this.#begin([member])))
@@ -391,13 +391,13 @@ export class TestCluster implements AsyncDisposable {
     const named = sides.flat()
     const twice = named.find((nodeId, index) => named.indexOf(nodeId) !== index)
     if (twice !== undefined) throw wrongUse(`partition() has broker ${twice} in two groups.`)
-    this.#links.part(sides)
+    this.#network.part(sides)
   }
 
   /** Ends the network partition, so that all brokers reach each other again. */
   heal(): void {
     this.#assertOpen()
-    this.#links.part([])
+    this.#network.part([])
   }
 
   /** Stops its queues' workers, kills all brokers, discards their data and leaves nothing open. Stop your clients first. */
@@ -445,7 +445,7 @@ export class TestCluster implements AsyncDisposable {
   /** The running brokers that reach each other and hold a majority of the votes. Empty if there is no such majority. */
   get #together(): readonly ClusterMember[] {
     const running = [...this.#members.values()].filter(({ isRunning }) => isRunning)
-    const sides = running.map(one => running.filter(other => this.#links.areTogether(one.nodeId, other.nodeId)))
+    const sides = running.map(one => running.filter(other => this.#network.areTogether(one.nodeId, other.nodeId)))
     const [newest] = running
       .flatMap(({ broker }) => broker?.engine ?? [])
       .sort((a, b) => b.raft.applied - a.raft.applied)
@@ -517,7 +517,7 @@ async function all(work: readonly Promise<void>[]): Promise<void> {
   await Promise.all(work)
 }
 
-function partitionOf(engine: Engine, topic: string, partition: number): PartitionStore | undefined {
+function partitionOf(engine: Engine, topic: string, partition: number): PartitionApi | undefined {
   return engine.topicByName(topic)?.partitions[partition]
 }
 

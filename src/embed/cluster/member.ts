@@ -5,7 +5,7 @@ import { TidelogError } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { loadIdentity, type NodeIdentity } from '../../cluster/identity.ts'
 import type { Disk } from '../../io/disk.ts'
-import type { InProcessLinks } from '../../node/links.ts'
+import type { InProcessNetwork } from '../../node/in-process-network.ts'
 import { type Address, addressText } from '../../platform/sockets/address.ts'
 import { type Discard, identityOf } from '../../restore/stateless/entry.ts'
 import type { EnterCluster } from '../../server/cluster.ts'
@@ -28,7 +28,7 @@ export interface MemberDeps extends Pick<Member, 'clock' | 'testClock' | 'starts
   readonly disk: Disk
   /** The running brokers that reach each other and have a majority. */
   readonly majority: () => readonly NodeId[]
-  readonly links: InProcessLinks
+  readonly network: InProcessNetwork
   readonly options: CheckedClusterOptions
   readonly onFatal: ((error: Error) => void) | undefined
 }
@@ -96,7 +96,7 @@ export class ClusterMember {
   /** Stops the broker abruptly, like a killed process. */
   kill(): Promise<void> {
     return this.#end(async (broker, incarnation) => {
-      this.#deps.links.cut(this.nodeId)
+      this.#deps.network.cut(this.nodeId)
       await Promise.all([incarnation.end(), broker.kill()])
     })
   }
@@ -140,12 +140,12 @@ export class ClusterMember {
     signal: AbortSignal,
     discard: Discard | null,
   ): Promise<EmbeddedBroker> {
-    const { nodeId, nodeIds, options, links, testClock, starts, serving, majority, onFatal } = this.#deps
+    const { nodeId, nodeIds, options, network, testClock, starts, serving, majority, onFatal } = this.#deps
     await this.#ended
     const disk = incarnation.diskOf(this.#disk)
     const settings = settingsOf(inRack(options, nodeId), nodeId, nodeIds, this.#ports)
     const enterCluster: EnterCluster = async ({ stateless, random }) => {
-      const peers = links.linkOf(nodeId, incarnation.clock)
+      const peers = network.endpointOf(nodeId, incarnation.clock)
       const entry = (await stateless?.enter(nodeId, peers)) ?? { identity: (await loadIdentity(disk)) as NodeIdentity }
       const identity = await identityOf(entry, { disk, random, nodeId })
       return { identity, peers, neighbors: peers, settings: clusterNodeSettings }
@@ -183,7 +183,7 @@ export class ClusterMember {
       try {
         if (broker !== null) await how(broker, running.incarnation)
       } finally {
-        this.#deps.links.cut(this.nodeId)
+        this.#deps.network.cut(this.nodeId)
         await running.incarnation.end()
       }
     })()

@@ -192,7 +192,8 @@ export class ReadFaults {
     return wrap(apis.fetch, async handle => {
       const response = await handle()
       const { engine } = this.#parts.server
-      let [withheld, delivered] = [0, 0]
+      let withheld = 0
+      let delivered = 0
       const responses = []
       for (const ofTopic of response.responses ?? []) {
         const topic = engine.topicByName(ofTopic.topic ?? '') ?? (ofTopic.topicId && engine.topicById(ofTopic.topicId))

@@ -45,7 +45,8 @@ export async function runOnce(test: Test, { broker: given, fault, faultsMax, tim
   const inOrderOfCreation = () =>
     [...server.engine.node.metadata.topics.keys()].flatMap(id => server.engine.topicById(id) ?? [])
   const plan = new FaultPlan(fault, faultsMax, inOrderOfCreation, isRunning)
-  const [writes, reads] = [new WriteFaults(plan), new ReadFaults(plan, broker.parts)]
+  const writes = new WriteFaults(plan)
+  const reads = new ReadFaults(plan, broker.parts)
   const observer: Observer = {
     meet(call) {
       const produce = bodyOf(call, apis.produce)

@@ -70,7 +70,9 @@ describe('underFaults() on a running broker', () => {
   it('blames the fault from which the application does not recover', async () => {
     await using broker = await startBroker()
     const queue = await broker.queue<string>('pay')
-    let [isBroken, latest, runs] = [false, '', 0]
+    let isBroken = false
+    let latest = ''
+    let runs = 0
     queue.work(({ value }) => {
       isBroken ||= value === latest
       latest = value

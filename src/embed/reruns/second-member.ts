@@ -60,8 +60,16 @@ export class SecondMember {
     const { groups } = this.#parts.server.broker
     const { groupId, protocolType, protocol } = this.#group
     const asked = {
-      ...{ groupId, instanceId: null, clientId, clientHost: '', sessionTimeoutMs, rebalanceTimeoutMs: stayMs },
-      ...{ protocolType, requiresKnownMember: true, supportsSkippingAssignment: false, reason: null },
+      groupId,
+      instanceId: null,
+      clientId,
+      clientHost: '',
+      sessionTimeoutMs,
+      rebalanceTimeoutMs: stayMs,
+      protocolType,
+      requiresKnownMember: true,
+      supportsSkippingAssignment: false,
+      reason: null,
       protocols: [{ name: protocol, metadata: subscriptionLike(this.#beside) }],
     }
     const { memberId } = await groups.join({ ...asked, memberId: '' })
@@ -87,8 +95,14 @@ export class SecondMember {
     const { broker } = this.#parts.server
     this.#memberId = broker.groups.newMemberId()
     let body: ConsumerGroupHeartbeatRequest = {
-      ...{ groupId: this.#group.groupId, memberId: this.#memberId, memberEpoch: 0, rebalanceTimeoutMs: stayMs },
-      ...{ instanceId: null, rackId: null, subscribedTopicRegex: null, serverAssignor: null },
+      groupId: this.#group.groupId,
+      memberId: this.#memberId,
+      memberEpoch: 0,
+      rebalanceTimeoutMs: stayMs,
+      instanceId: null,
+      rackId: null,
+      subscribedTopicRegex: null,
+      serverAssignor: null,
       subscribedTopicNames: [...topicsOf(this.#beside)],
       topicPartitions: [],
     }

@@ -122,10 +122,8 @@ describe('underFaults(), which reruns a test with injected faults,', () => {
     const test = async (broker: EmbeddedBroker) => {
       await broker.createTopic('t')
       const kafka = new kafkajs.Kafka({ brokers: [broker.bootstrap], logLevel: kafkajs.logLevel.NOTHING })
-      const [producer, consumer] = [
-        kafka.producer({ createPartitioner: kafkajs.Partitioners.DefaultPartitioner }),
-        kafka.consumer({ groupId: 'g' }),
-      ]
+      const producer = kafka.producer({ createPartitioner: kafkajs.Partitioners.DefaultPartitioner })
+      const consumer = kafka.consumer({ groupId: 'g' })
       await using _ = {
         [Symbol.asyncDispose]: async () => void (await Promise.all([producer.disconnect(), consumer.disconnect()])),
       }

@@ -3,7 +3,8 @@ import { it } from 'node:test'
 import { Arrivals } from './arrivals.ts'
 
 it("the test clock's compressed list of record arrival times is never early, and less than 100 ms late", () => {
-  const [arrivals, partition] = [new Arrivals(), { topicId: 't', index: 0 }]
+  const arrivals = new Arrivals()
+  const partition = { topicId: 't', index: 0 }
   const times = Array.from({ length: 3_000 }, (_, offset) => offset + Math.floor(offset / 100) * 86_400_000)
   for (const [offset, atMs] of times.entries()) arrivals.note(partition, offset, atMs)
   const copy = arrivals.copy()

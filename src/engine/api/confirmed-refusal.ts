@@ -3,7 +3,7 @@
  * was replaced without knowing it has an old log, so it must confirm with a quorum that it still leads.
  */
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { PartitionStore, Refused, Storage } from './storage.ts'
+import type { PartitionApi, Refused, Storage } from './storage.ts'
 
 /** The errors that later batches can make untrue. A fenced producer or coordinator stays fenced. */
 const dependsOnLog: ReadonlySet<KafkaErrorName> = new Set(['OUT_OF_ORDER_SEQUENCE_NUMBER', 'INVALID_TXN_STATE'])
@@ -18,7 +18,7 @@ const unconfirmed: Refused = {
 /** Returns `refusal` if it is certain, and otherwise an error after which the client retries at the current leader. */
 export function confirmedRefusal(
   refusal: Refused,
-  partition: Pick<PartitionStore, 'isIrreplaceable' | 'leaderEpoch'>,
+  partition: Pick<PartitionApi, 'isIrreplaceable' | 'leaderEpoch'>,
   node: Pick<Storage, 'catchUp'>,
 ): Refused | Promise<Refused> {
   if (!dependsOnLog.has(refusal.error) || partition.isIrreplaceable) return refusal

@@ -1,6 +1,6 @@
 /** Tells whether the cluster can use a feature, and raises the feature level when a feature is first used. */
 import { floorLevel, releaseLevel } from '../../base/feature-levels.ts'
-import type { MetadataStore } from './metadata-store.ts'
+import type { MetadataApi } from './metadata-api.ts'
 import { outdatedNodes } from './propose-at-level.ts'
 
 export interface LevelRefusal {
@@ -22,10 +22,10 @@ export interface Feature {
 export const newFeature = (name: string): Feature => ({ level: releaseLevel, name })
 
 export class Features {
-  readonly #metadata: MetadataStore
+  readonly #metadata: MetadataApi
   readonly #raising = new Map<Feature, Promise<LevelRefusal | null>>()
 
-  constructor(metadata: MetadataStore) {
+  constructor(metadata: MetadataApi) {
     this.#metadata = metadata
   }
 

@@ -1,8 +1,8 @@
 /** A group's configs for code inside the broker: read with their defaults, and set with validation. */
 import type { BrokerConfigs, DynamicConfigs } from '../../config/configs.ts'
-import type { GroupConfigName } from '../../config/group-config-table.ts'
+import type { GroupConfigName } from '../../config/group-config-list.ts'
 import { type GroupConfig, groupConfig, groupConfigConflict, groupConfigProblem } from '../../config/group-configs.ts'
-import type { GroupConfigRefusal } from './group-config-store.ts'
+import type { GroupConfigRefusal } from './group-config-api.ts'
 import type { Storage } from './storage.ts'
 
 export interface GroupConfigDeps {

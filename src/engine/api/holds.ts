@@ -1,7 +1,7 @@
 /** How services keep retention by time and compaction away from the records that they still need (decisions 81 and 134). */
 import type { TopicId } from '../../base/ids.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
-import type { PartitionStore } from './partition-store.ts'
+import type { PartitionApi } from './partition-api.ts'
 
 /** A segment that is due for deletion or compaction, and the time at which it became due. */
 export interface DueSegment {
@@ -12,7 +12,7 @@ export interface DueSegment {
 }
 
 /** Returns the lowest offset that must stay, or 0 if that is not known. `due` is in order of offset. */
-export type HeldFrom = (partition: PartitionStore, due: readonly DueSegment[]) => number | Promise<number>
+export type HeldFrom = (partition: PartitionApi, due: readonly DueSegment[]) => number | Promise<number>
 
 export type HeldTopic = Readonly<{ id: TopicId; name: string; version: number; settings: TopicSettings }>
 

@@ -1,10 +1,10 @@
 /** Work that belongs to partitions while this node leads them, such as a queue or the writer of a table. */
 import type { TopicId } from '../../base/ids.ts'
 import type { ServiceLifetime } from '../../io/lifetime.ts'
-import type { ChangedTopics, PartitionStore, Storage, Topic } from './storage.ts'
+import type { ChangedTopics, PartitionApi, Storage, Topic } from './storage.ts'
 
 export interface PartitionWork {
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   /** Set for work that must also end if this node loses the partition and gets it back. */
   readonly leaderEpoch?: number
   retire?(): void
@@ -12,8 +12,8 @@ export interface PartitionWork {
 
 /** Describes work that starts when this node becomes the leader. Work that a request starts is passed to `add`. */
 export interface WorkPlan<W> {
-  wanted(topic: Topic): readonly PartitionStore[]
-  start(topic: Topic, partition: PartitionStore): W
+  wanted(topic: Topic): readonly PartitionApi[]
+  start(topic: Topic, partition: PartitionApi): W
   /** Called after the start, and after each change of the topic. */
   onChange?(topic: Topic, work: W): void
 }
@@ -64,7 +64,8 @@ export class LedPartitions<W extends PartitionWork> {
   }
 
   #follow(changed: ChangedTopics): void {
-    const [storage, plan] = [this.#storage, this.#plan]
+    const storage = this.#storage
+    const plan = this.#plan
     const work = changed === null ? this.all() : [...changed].flatMap(id => this.of(id))
     this.#retire(work.filter(one => !isLed(storage, one)))
     if (plan === undefined) return

@@ -29,7 +29,7 @@ export interface Sweeping {
  * The object store through which relayed requests and responses cross availability zones. Its objects are kept for a
  * minute.
  */
-export interface RelayStore {
+export interface RelayApi {
   readonly limits: {
     /**
      * The interval between two uploads of a relay object. An object that reaches its maximum size is uploaded sooner.

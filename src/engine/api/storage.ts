@@ -9,7 +9,7 @@
 import type { DiskId, NodeId, Offset, TopicId } from '../../base/ids.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import type { NodeAddress } from '../../cluster/state/nodes.ts'
-import type { NodeRole } from '../../cluster/state/record-tables.ts'
+import type { NodeRole } from '../../cluster/state/record-schemas.ts'
 import type { SharedConfig } from '../../config/shared-configs.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { FailureSources } from '../../io/lifetime.ts'
@@ -20,20 +20,20 @@ import type { RecoveryService, RestoreService } from '../../restore/requests.ts'
 import type { ClusterNote, ClusterProblem, Findings, NodeProblem } from '../../wire/internal/cluster-findings.ts'
 import type { AskNode } from '../../wire/internal/peer-api.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
-import type { BrokerConfigStore } from './broker-config-store.ts'
+import type { BrokerConfigApi } from './broker-config-api.ts'
 import type { ChangeOutcome } from './change-outcome.ts'
 import type { DepartureService, Drain } from './departures.ts'
 import type { Features } from './features.ts'
-import type { GroupConfigStore } from './group-config-store.ts'
+import type { GroupConfigApi } from './group-config-api.ts'
 import type { Holds } from './holds.ts'
-import type { MetadataStore } from './metadata-store.ts'
-import type { FoundRecord, PartitionStore, ReadOutcome, ReadRequest } from './partition-store.ts'
-import type { SecurityStore } from './security-store.ts'
+import type { MetadataApi } from './metadata-api.ts'
+import type { FoundRecord, PartitionApi, ReadOutcome, ReadRequest } from './partition-api.ts'
+import type { SecurityApi } from './security-api.ts'
 import type {
   CorruptionReport,
   Erasure,
   LostObjects,
-  RelayStore,
+  RelayApi,
   RepairService,
   ReplicaReceiver,
   Sweeping,
@@ -125,13 +125,13 @@ export interface Storage {
   /** The data directory, with the capacity and free space of its file system. */
   logDirs(): Promise<readonly LogDir[]>
   /** Users, ACLs and quotas. */
-  readonly security: SecurityStore
-  readonly metadata: MetadataStore
+  readonly security: SecurityApi
+  readonly metadata: MetadataApi
   readonly features: Features
-  readonly brokerConfigs: BrokerConfigStore
+  readonly brokerConfigs: BrokerConfigApi
   /** After a restore, no record, committed offset or transactional id is deleted by age for a while. */
   readonly isRetentionPaused: boolean
-  readonly groupConfigs: GroupConfigStore
+  readonly groupConfigs: GroupConfigApi
   /** The members of the metadata's Raft group, as this node knows them. */
   quorum(): Quorum
   readonly health: Health
@@ -147,7 +147,7 @@ export interface Storage {
   /** Tiered storage, including the uploader that takes the controller's upload orders. Null without an object store. */
   readonly tiering: {
     readonly uploader: UploadService
-    readonly relayObjects: RelayStore
+    readonly relayObjects: RelayApi
     readonly tables: TableStore
     readonly problem: string | null
     readonly warning: string | null
@@ -354,11 +354,11 @@ export interface Topic {
   readonly settings: TopicSettings
   /** The target number of replicas for each partition, reached once there are enough nodes. */
   readonly replicationFactor: number
-  readonly partitions: readonly PartitionStore[]
+  readonly partitions: readonly PartitionApi[]
   /** Returns why the topic's tenant may store no more records, or null if it may. */
   readonly whyFull: () => string | null
   /** The stored bytes of the topic's tenant as a share of its limit. 0 without a limit. */
   readonly fullness: () => number
 }
 
-export type * from './partition-store.ts'
+export type * from './partition-api.ts'

@@ -11,7 +11,7 @@ import type { Clock } from '../../io/clock.ts'
 import { slackOf } from '../../log/disk/background-throttle.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
-import type { PartitionStore } from '../api/storage.ts'
+import type { PartitionApi } from '../api/storage.ts'
 
 /** What a scan has found in a partition. */
 export interface Uncompacted {
@@ -42,9 +42,9 @@ const cachedMsPerPartition = 0.2
 export class CompactionBacklog {
   readonly #clock: Clock
   readonly #deps: { readonly node: () => Node; readonly replicas: LocalReplicas }
-  #entries = new Map<PartitionStore, Entry>()
+  #entries = new Map<PartitionApi, Entry>()
   /** The entries of the scan in progress. */
-  #found = new Map<PartitionStore, Entry>()
+  #found = new Map<PartitionApi, Entry>()
   #cached = { slack: 1, untilMs: Number.NEGATIVE_INFINITY }
 
   constructor(clock: Clock, deps: { readonly node: () => Node; readonly replicas: LocalReplicas }) {
@@ -72,7 +72,7 @@ export class CompactionBacklog {
     this.#found = new Map()
   }
 
-  note(partition: PartitionStore, id: PartitionId, uncompacted: Uncompacted, isReady: boolean): void {
+  note(partition: PartitionApi, id: PartitionId, uncompacted: Uncompacted, isReady: boolean): void {
     const before = this.#entries.get(partition)
     const bytes = this.#bytesOf({ ...uncompacted, id })
     const lowestBytes = isReady && before?.isReady === true ? Math.min(before.lowestBytes, bytes) : bytes
@@ -80,7 +80,7 @@ export class CompactionBacklog {
   }
 
   /** Keeps what is known of a partition until `note` replaces it, in case the scan skips it or cannot plan its round. */
-  keep(partition: PartitionStore): void {
+  keep(partition: PartitionApi): void {
     const before = this.#entries.get(partition)
     if (before !== undefined) this.note(partition, before.id, before, false)
   }
@@ -92,7 +92,8 @@ export class CompactionBacklog {
 
   /** By which share the uncompacted bytes have grown. Partitions that were not due count too, because they may be by now. */
   #growth(): number {
-    let [grownBytes, lowestBytes] = [0, 0]
+    let grownBytes = 0
+    let lowestBytes = 0
     for (const entry of this.#entries.values()) {
       if (entry.isDue && !entry.isReady) continue
       grownBytes += Math.max(this.#bytesOf(entry) - entry.lowestBytes, 0)

@@ -15,7 +15,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { buildMarker } from '../../wire/control-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import type { PartitionStore } from '../api/storage.ts'
+import type { PartitionApi } from '../api/storage.ts'
 
 const configs = {
   'cleanup.policy': 'compact',
@@ -24,7 +24,7 @@ const configs = {
   'min.insync.replicas': '2',
 }
 
-async function readAll(partition: PartitionStore): Promise<string[]> {
+async function readAll(partition: PartitionApi): Promise<string[]> {
   const found: string[] = []
   for (let next = 0 as Offset; next < partition.highWatermark; ) {
     const { error, records } = await partition.read({ from: next, bytesMax: 1000, minOne: true })
@@ -44,7 +44,10 @@ async function makeTable(cluster: EngineCluster) {
   const ids = [1, 2, 3] as NodeId[]
   const assignments = [[...ids.filter(one => one !== raftLeader), raftLeader]]
   const spec = {
-    ...{ name: 't', partitions: 1, replicationFactor: 3, assignments },
+    name: 't',
+    partitions: 1,
+    replicationFactor: 3,
+    assignments,
     configs: new Map(Object.entries(configs)),
   }
   const made = await cluster.node(1).engine.createTopic(spec)
@@ -53,7 +56,7 @@ async function makeTable(cluster: EngineCluster) {
   const partitionAt = (id: number) => cluster.node(id).engine.topicByName('t')?.partitions[0]
   await cluster.until('somebody leads everywhere', () => ids.every(id => (partitionAt(id)?.leader ?? -1) > 0))
   const leaderId = partitionAt(1)?.leader as NodeId
-  const leader = partitionAt(leaderId) as PartitionStore
+  const leader = partitionAt(leaderId) as PartitionApi
   await cluster.until('the leader is ready', () => leader.isReady)
   const { engine } = cluster.node(leaderId)
   let producers = 0
@@ -101,7 +104,7 @@ for (const isOneSilent of [false, true]) {
         const replicas = (partitionAt(one) as unknown as { log: { replicas: readonly { id: number }[] } }).log.replicas
         return replicas.length === known.length && replicas.every((replica, i) => replica.id === known[i]?.id)
       })
-      const partition = partitionAt(one) as PartitionStore
+      const partition = partitionAt(one) as PartitionApi
       assert.deepEqual(await readAll(partition), left)
       const { records } = await partition.read({ from: 1 as Offset, bytesMax: 1, minOne: true, isOfReplica: true })
       const { producerId, recordCount } = readBatchHeader(flattenRope(records))
@@ -115,7 +118,7 @@ test('a new leader that copied its replica late compacts away aborted records, n
   const { id, engine, leader, leaderId, partitionAt, append, seal, chain, untilAllHaveAll } = await makeTable(cluster)
   const late = [1, 2, 3].find(one => one !== leaderId && one !== engine.node.leader) as number
   const producer = { producerId: 1000, producerEpoch: 0 }
-  const transact = async (to: PartitionStore, key: string, baseSequence: number, isCommit: boolean) => {
+  const transact = async (to: PartitionApi, key: string, baseSequence: number, isCommit: boolean) => {
     const records = buildBatch([{ key, value: 'x' }], { ...producer, baseSequence, transactional: true })
     for (const bytes of [records, buildMarker({ isCommit, coordinatorEpoch: 0 }, producer, Date.now())])
       assert.equal((await to.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)).error, 'NONE')
@@ -136,7 +139,7 @@ test('a new leader that copied its replica late compacts away aborted records, n
   const replicas = [late, ...[1, 2, 3].filter(one => one !== late)]
   const topics = [{ name: 't', partitions: [{ partitionIndex: 0, replicas }] }]
   await cluster.node(1).ask(apis.alterPartitionReassignments, 1, { topics, timeoutMs: 5000 })
-  const next = partitionAt(late) as PartitionStore
+  const next = partitionAt(late) as PartitionApi
   await cluster.until('the late one leads', () => next.leader === late && next.isReady)
   // It has made the seal file of its copy itself, which so tells of the abort.
   assert.equal((await next.abortedIn(0 as Offset, 1 as Offset)).length, 1)

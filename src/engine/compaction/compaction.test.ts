@@ -13,7 +13,7 @@ import { MemoryDisk } from '../../io/testing/disk.ts'
 import { buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import type { BrokerEvent } from '../api/events.ts'
-import type { PartitionStore, Topic } from '../api/storage.ts'
+import type { PartitionApi, Topic } from '../api/storage.ts'
 import { Engine } from '../engine.ts'
 import { nodeLogSettings } from '../settings.ts'
 
@@ -53,7 +53,7 @@ const configs = {
   'file.delete.delay.ms': '0',
 }
 
-async function makeTopic(engine: Engine, more: Record<string, string> = {}): Promise<PartitionStore> {
+async function makeTopic(engine: Engine, more: Record<string, string> = {}): Promise<PartitionApi> {
   const spec = {
     name: 't',
     partitions: 1,
@@ -61,12 +61,12 @@ async function makeTopic(engine: Engine, more: Record<string, string> = {}): Pro
     configs: new Map(Object.entries({ ...configs, ...more })),
   }
   const created = await engine.createTopic(spec)
-  return (created as { topic: Topic }).topic.partitions[0] as PartitionStore
+  return (created as { topic: Topic }).topic.partitions[0] as PartitionApi
 }
 
-const partitionOf = (engine: Engine) => engine.topicByName('t')?.partitions[0] as PartitionStore
+const partitionOf = (engine: Engine) => engine.topicByName('t')?.partitions[0] as PartitionApi
 
-async function append(partition: PartitionStore, records: readonly RecordDraft[]): Promise<void> {
+async function append(partition: PartitionApi, records: readonly RecordDraft[]): Promise<void> {
   const bytes = buildBatch(records.map(record => ({ timestampMs: Date.now(), ...record })))
   const outcome = await partition.append({ header: readBatchHeader(bytes), bytes: ropeOf(bytes) }, -1)
   assert.equal(outcome.error, 'NONE')
@@ -75,7 +75,7 @@ async function append(partition: PartitionStore, records: readonly RecordDraft[]
 const seal = (engine: Engine) => engine.seal(engine.topicByName('t')!.id, 0)
 
 /** What a consumer gets that begins at an offset: `offset key=value`. */
-async function readAll(partition: PartitionStore, from = 0, bytesMax = 200): Promise<string[]> {
+async function readAll(partition: PartitionApi, from = 0, bytesMax = 200): Promise<string[]> {
   const found: string[] = []
   for (let next = from as Offset; next < partition.highWatermark; ) {
     const { error, records, release } = await partition.read({ from: next, bytesMax, minOne: true })
@@ -203,10 +203,10 @@ test('a partition with a corrupt segment is skipped, and other partitions are st
   })
   const { id, partitions } = (created as { topic: Topic }).topic
   for (const value of ['1', '2', '3']) {
-    await append(partitions[0] as PartitionStore, [{ key: 'a', value }])
+    await append(partitions[0] as PartitionApi, [{ key: 'a', value }])
     await again.seal(id, 0)
   }
-  while ((partitions[0] as PartitionStore).segments().length > 3) await new Promise(resolve => setTimeout(resolve, 2))
+  while ((partitions[0] as PartitionApi).segments().length > 3) await new Promise(resolve => setTimeout(resolve, 2))
   assert.equal(partitionOf(again).segments().length, 4)
   await again.close()
 })

@@ -6,20 +6,20 @@ import { inlineCompute } from '../../broker/testing/inline-compute.ts'
 import { MemoryDisk } from '../../io/testing/disk.ts'
 import { folderOfPartition, segmentPath } from '../../log/disk/paths.ts'
 import { replaceFile } from '../../log/disk/whole-file.ts'
-import { openStore, topicId } from '../../log/testing/log.ts'
+import { openLogManager, topicId } from '../../log/testing/log.ts'
 import { StagedReplicas } from '../../node/staged-replicas.ts'
 import { Compactor } from './compactor.ts'
 
 const settings = { isOn: true, idleMs: 5, mapBytesMax: 1 << 20 }
 
 test('leftover compaction files are deleted after a restart only once the metadata is up to date', async () => {
-  const { disk, clock, store } = await openStore(new MemoryDisk())
+  const { disk, clock, logManager } = await openLogManager(new MemoryDisk())
   const folder = folderOfPartition(topicId, 0)
   const former = { partition: { topicId, index: 0 }, id: 9 as SegmentId, base: 0 as Offset }
   await disk.makeDirectory(folder)
   const path = segmentPath(folder, former)
   for (const ending of ['log', 'seal']) await replaceFile(disk, `${path}.${ending}`, [Buffer.from('x')])
-  const staged = new StagedReplicas({ disk, descriptors: store.descriptors })
+  const staged = new StagedReplicas({ disk, descriptors: logManager.descriptors })
   staged.addFormer(former)
 
   // Registered by the leader's word: nothing of the metadata's log has come yet.
@@ -30,7 +30,7 @@ test('leftover compaction files are deleted after a restart only once the metada
     return []
   }
   const compactor = new Compactor({
-    store,
+    logManager,
     replicas: { staged } as never,
     compute: inlineCompute,
     holds: new Map(),
@@ -54,5 +54,5 @@ test('leftover compaction files are deleted after a restart only once the metada
   await check()
   assert.deepEqual(await disk.list(folder), [])
   await compactor.close()
-  await store.close()
+  await logManager.close()
 })

@@ -31,7 +31,7 @@ import { findHorizon, type RoundDeps, runRound, SegmentDeleted } from '../../log
 import { newestBatch } from '../../log/producers/producers.ts'
 import type { BrokerEvent } from '../api/events.ts'
 import type { HoldList } from '../api/holds.ts'
-import type { PartitionStore, Topic } from '../api/storage.ts'
+import type { PartitionApi, Topic } from '../api/storage.ts'
 import { mergesTiered } from '../rewriting/merge-policy.ts'
 import { isTopicUnchanged } from '../tiering/deps.ts'
 import { CompactionBacklog } from './backlog.ts'
@@ -122,18 +122,18 @@ export class Compactor {
   #toEmpty: LedPartition[] = []
   #toTrim: DueTrim[] = []
   /** Like `#postponed`, for the erasure of trimmed records. */
-  readonly #trimAgainMs = new WeakMap<PartitionStore, number>()
+  readonly #trimAgainMs = new WeakMap<PartitionApi, number>()
   readonly #swapper: SegmentSwapper
   readonly #trimmer: SegmentTrimmer
   readonly #merges: ReplicatedMerges | null
   /** Like `#postponed`, for merges. */
-  readonly #mergeAgainMs = new WeakMap<PartitionStore, number>()
+  readonly #mergeAgainMs = new WeakMap<PartitionApi, number>()
   /** For each partition whose compaction is postponed, the time until which it is skipped. */
-  #postponed = new WeakMap<PartitionStore, number>()
+  #postponed = new WeakMap<PartitionApi, number>()
   /** For each partition, the last logged reason why its compaction is due but cannot begin. */
-  readonly #obstacles = new WeakMap<PartitionStore, string>()
+  readonly #obstacles = new WeakMap<PartitionApi, string>()
   /** For each partition, the last unexpected error. It counts until a success, or until its retry is overdue. */
-  readonly #failures = new Map<PartitionStore, { readonly message: string; readonly retryMs: number }>()
+  readonly #failures = new Map<PartitionApi, { readonly message: string; readonly retryMs: number }>()
   /** The delay until some partition may be due for compaction, as computed by the last scan. */
   #againMs = 0
   /** A topic whose round, at the last scan, waited only for a roll or the flusher. */
@@ -149,16 +149,16 @@ export class Compactor {
 
   constructor(deps: CompactorDeps) {
     this.#deps = deps
-    this.#lifetime = new ServiceLifetime(deps.store.io.clock)
+    this.#lifetime = new ServiceLifetime(deps.logManager.io.clock)
     this.#settings = deps.settings ?? compactionSettings
-    this.backlog = new CompactionBacklog(deps.store.io.clock, deps)
+    this.backlog = new CompactionBacklog(deps.logManager.io.clock, deps)
     this.#swapper = new SegmentSwapper(deps, this.#lifetime, this.backlog.slack)
     this.#trimmer = new SegmentTrimmer(deps, this.#lifetime, this.#swapper, () => this.#planning)
-    this.#pressure = new TenantPressure(deps.store.io.clock)
-    this.#tombstones = new TombstoneSchedule(deps.store.io.clock, deps.erasureWaitMs ?? Number.POSITIVE_INFINITY)
+    this.#pressure = new TenantPressure(deps.logManager.io.clock)
+    this.#tombstones = new TombstoneSchedule(deps.logManager.io.clock, deps.erasureWaitMs ?? Number.POSITIVE_INFINITY)
     this.#merges = deps.rewriting === undefined ? null : new ReplicatedMerges(deps.rewriting)
     this.received = new CompactedReplicaReceiver(deps, this.#settings.silentMsMax)
-    this.#lifetime.onEnd(deps.store.io.clock.calendar?.follow({ catchUp: () => this.#catchUp() }))
+    this.#lifetime.onEnd(deps.logManager.io.clock.calendar?.follow({ catchUp: () => this.#catchUp() }))
   }
 
   /** Call once this incarnation is registered with the cluster. */
@@ -190,7 +190,7 @@ export class Compactor {
    * that this node compacts.
    */
   eraseSoon(toEmpty: readonly LedPartition[], toTrim: readonly DueTrim[]): void {
-    const nowMs = this.#deps.store.io.clock.monotonicMs()
+    const nowMs = this.#deps.logManager.io.clock.monotonicMs()
     const isOwn = ({ partition, id }: LedPartition) => compactsHere(this.#planning, partition, id)
     const againMs = ({ partition }: DueTrim) => this.#trimAgainMs.get(partition) ?? 0
     this.#toEmpty = toEmpty.filter(isOwn)
@@ -231,7 +231,7 @@ export class Compactor {
     this.#imminent = null
     await this.#tidyUp()
     for (;;) {
-      const beganMs = this.#deps.store.io.clock.monotonicMs()
+      const beganMs = this.#deps.logManager.io.clock.monotonicMs()
       while (this.#toEmpty.length > 0 && !this.#lifetime.isOver) await this.#empty(this.#toEmpty.pop() as LedPartition)
       await this.#trimSome()
       const hasCompacted = this.#settings.isOn && (await this.#compactSome())
@@ -244,7 +244,7 @@ export class Compactor {
 
   /** Erases trimmed records for about `turnMs`. If that fails or must wait, the eraser asks again. */
   async #trimSome(): Promise<void> {
-    const { clock } = this.#deps.store.io
+    const { clock } = this.#deps.logManager.io
     for (const untilMs = clock.monotonicMs() + turnMs; clock.monotonicMs() <= untilMs && !this.#lifetime.isOver; ) {
       const due = this.#toTrim.pop()
       if (due === undefined) return
@@ -267,7 +267,7 @@ export class Compactor {
 
   /** Scans all partitions, and runs some of the rounds that are due, the dirtiest first. Returns whether one was due. */
   async #compactSome(): Promise<boolean> {
-    const { clock } = this.#deps.store.io
+    const { clock } = this.#deps.logManager.io
     const { due, scanned } = await this.#scan()
     const untilMs = clock.monotonicMs() + scanned * listMsPerPartition
     for (const [i, candidate] of due.sort((a, b) => b.plan.dirtyRatio - a.plan.dirtyRatio).entries()) {
@@ -284,10 +284,11 @@ export class Compactor {
   /** Replaces the partition's newest sealed segment with an empty one. If that fails, the eraser asks again. */
   async #empty(led: LedPartition): Promise<void> {
     const { partition, id } = led
-    const { node, replicas, store } = this.#deps
+    const { node, replicas, logManager } = this.#deps
     const record = node().metadata.partition(id)
     const old = record && segmentToEmpty(node().metadata, record)
-    if (record === null || old === null || (this.#postponed.get(partition) ?? 0) > store.io.clock.monotonicMs()) return
+    if (record === null || old === null || (this.#postponed.get(partition) ?? 0) > logManager.io.clock.monotonicMs())
+      return
     const isWanted = (now: PartitionRecord) =>
       segmentToEmpty(node().metadata, now)?.id === old.id &&
       replicas.checks?.isAvoided(old.id) !== true &&
@@ -310,7 +311,7 @@ export class Compactor {
 
   /** Merges for about `turnMs`, and returns whether more may be due. */
   async #mergeSome(): Promise<boolean> {
-    const { clock } = this.#deps.store.io
+    const { clock } = this.#deps.logManager.io
     const merges = this.#merges
     if (merges === null) return false
     const untilMs = clock.monotonicMs() + turnMs
@@ -335,7 +336,7 @@ export class Compactor {
     { topic, partition, id }: LedPartition,
     segments: readonly Segment[],
   ): Promise<boolean> {
-    const { store, rewriting } = this.#deps
+    const { logManager, rewriting } = this.#deps
     const check = () => rewriting?.lifetime.check()
     try {
       return await merges.merge(topic, id, segments, {
@@ -346,7 +347,7 @@ export class Compactor {
     } catch (error) {
       if (isFatal(error) || isClosed(error)) throw error
       if (error instanceof SegmentDeleted || this.#lifetime.isOver) return false
-      const nowMs = store.io.clock.monotonicMs()
+      const nowMs = logManager.io.clock.monotonicMs()
       const code = error instanceof TidelogError ? error.code : systemCode(error)
       // Outages of the store and of other nodes are reported separately.
       if (isStoreError(error) || isUndecided(error) || code === 'OVERLOADED') {
@@ -377,10 +378,10 @@ export class Compactor {
   }
 
   async #scan(): Promise<{ readonly due: Candidate[]; readonly scanned: number }> {
-    const nowMs = this.#deps.store.io.clock.monotonicMs()
+    const nowMs = this.#deps.logManager.io.clock.monotonicMs()
     const due: Candidate[] = []
     let scanned = 0
-    const turns = new Turns(this.#deps.store.io.clock)
+    const turns = new Turns(this.#deps.logManager.io.clock)
     this.backlog.beginScan()
     for (const topic of this.#deps.topics()) {
       if (!topic.settings.compacts || topic.internal) continue
@@ -423,9 +424,9 @@ export class Compactor {
   }
 
   get #planning(): PlannerDeps {
-    const { store, replicas, node, rewriting, holds } = this.#deps
+    const { logManager, replicas, node, rewriting, holds } = this.#deps
     const isRetentionPaused = this.#deps.isRetentionPaused?.() === true
-    const { clock } = store.io
+    const { clock } = logManager.io
     const isStoreOpen = rewriting?.isOpen() === true && clock.monotonicMs() >= this.#storeAgainMs
     return { clock, node: node(), replicas, isStoreOpen, holds, isRetentionPaused, tombstones: this.#tombstones }
   }
@@ -434,7 +435,7 @@ export class Compactor {
    * The last batch of each producer. A follower reads this from the log, because its replication state machine forgets
    * the producers at a restart.
    */
-  #producersOf(partition: PartitionStore, id: PartitionId): LastOfProducer[] {
+  #producersOf(partition: PartitionApi, id: PartitionId): LastOfProducer[] {
     if (partition.isReady)
       return partition.producers().map(({ producerId, producerEpoch: epoch, end }) => ({ producerId, epoch, end }))
     const open = this.#deps.node().metadata.partition(id)?.chain.at(-1)
@@ -457,7 +458,7 @@ export class Compactor {
         store: await roundStoreOf(this.#deps.rewriting ?? null, id, plan, isWanted),
         log,
         compute,
-        pace: new CompactionPace(log.store, this.backlog.slack),
+        pace: new CompactionPace(log.logManager, this.backlog.slack),
         mapBytesMax: this.#settings.mapBytesMax,
         segmentBytes,
         indexIntervalBytes,
@@ -489,7 +490,7 @@ export class Compactor {
       else this.#deps.onEvent({ event: 'compaction', topic: topic.name, partition: partition.index, ...done })
     } catch (error) {
       if ((isStoreError(error) || isUndecided(error)) && plan.segments.some(({ place }) => place !== 'disk'))
-        this.#storeAgainMs = this.#deps.store.io.clock.monotonicMs() + storeRests * this.#settings.idleMs
+        this.#storeAgainMs = this.#deps.logManager.io.clock.monotonicMs() + storeRests * this.#settings.idleMs
       this.#leave(candidate, error)
     }
   }
@@ -519,8 +520,8 @@ export class Compactor {
     return isSoonOver ? this.#settings.idleMs : isDamaged ? damagedAgainMs : failedAgainMs
   }
 
-  #noteFailure(partition: PartitionStore, error: unknown, delayMs: number): void {
-    const retryMs = this.#deps.store.io.clock.monotonicMs() + delayMs
+  #noteFailure(partition: PartitionApi, error: unknown, delayMs: number): void {
+    const retryMs = this.#deps.logManager.io.clock.monotonicMs() + delayMs
     if (!canWait(error)) this.#failures.set(partition, { message: taskFailure('compaction', error), retryMs })
   }
 
@@ -528,18 +529,18 @@ export class Compactor {
    * Reports the segment file that an error message names as unreadable. Returns whether the replica can be repaired.
    */
   #haveRepaired(id: PartitionId, message: string): boolean {
-    const { replicas, store } = this.#deps
+    const { replicas, logManager } = this.#deps
     const replica = replicas.logOf(id).replicas.find(({ logPath }) => message.includes(logPath))
     if (replica === undefined) return false
-    store.descriptors.onUnreadable(replica.logPath)
+    logManager.descriptors.onUnreadable(replica.logPath)
     return replicas.checks?.isAvoided(replica.id) === true
   }
 
-  #postpone(partition: PartitionStore, delayMs: number): void {
-    this.#postponed.set(partition, this.#deps.store.io.clock.monotonicMs() + delayMs)
+  #postpone(partition: PartitionApi, delayMs: number): void {
+    this.#postponed.set(partition, this.#deps.logManager.io.clock.monotonicMs() + delayMs)
   }
 
-  #check(partition: PartitionStore, id: PartitionId): void {
+  #check(partition: PartitionApi, id: PartitionId): void {
     this.#lifetime.check()
     const record = this.#deps.node().metadata.partition(id)
     const open = record?.chain.at(-1)

@@ -33,10 +33,13 @@ export async function writeEmptied(
   const cleanedTo = segment.end
   // A repair computes the state at the end from the state at the base and the batches, so both states are the same.
   const { seal, ...facts } = new CompactedSegmentBuilder({ ...segment, indexIntervalBytes: 0 }, out).finish({
-    ...{ producers, producersAtBase: producers, knowsProducers: true },
-    ...{ timesSettled: true, cleanedTo },
+    producers,
+    producersAtBase: producers,
+    knowsProducers: true,
+    timesSettled: true,
+    cleanedTo,
   })
-  const file = new NewSegmentFile(log.store, log.folder, segment)
+  const file = new NewSegmentFile(log.logManager, log.folder, segment)
   await file.add(out.bytes.subarray(0, out.untakenBytes))
   await file.finish(seal)
   return { ...segment, ...facts, old: [old.id], cleanedTo, gone: { records: 0, bytes: old.bytes - facts.bytes } }

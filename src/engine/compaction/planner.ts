@@ -26,7 +26,7 @@ import { sealOf } from '../../log/compaction/round.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
 import { type HoldList, heldBy } from '../api/holds.ts'
-import type { PartitionStore, Topic } from '../api/storage.ts'
+import type { PartitionApi, Topic } from '../api/storage.ts'
 import type { Uncompacted } from './backlog.ts'
 import { type Pressure, rulesUnder, segmentsUnder } from './tenant-pressure.ts'
 import type { TombstoneSchedule } from './tombstone-schedule.ts'
@@ -44,7 +44,7 @@ export interface PlannerDeps {
 
 export interface LedPartition {
   readonly topic: Topic
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   readonly id: PartitionId
 }
 
@@ -66,7 +66,7 @@ const urgentRollMs = 5000
 const never = Number.POSITIVE_INFINITY
 
 /** Whether this node is assigned to compact the partition and has the producer state that compaction needs. */
-export function compactsHere({ node, replicas }: PlannerDeps, partition: PartitionStore, id: PartitionId): boolean {
+export function compactsHere({ node, replicas }: PlannerDeps, partition: PartitionApi, id: PartitionId): boolean {
   const record = node.metadata.partition(id)
   const open = record?.chain.at(-1)
   if (record === null || open === undefined) return false
@@ -79,13 +79,13 @@ export function compactsHere({ node, replicas }: PlannerDeps, partition: Partiti
  * Whether this node compacts the partition, and its leader has the producer state. A new leader requests that state by
  * the id of the newest sealed segment, so the segment must not be replaced until then.
  */
-export const knowsProducers = (deps: PlannerDeps, partition: PartitionStore, id: PartitionId): boolean =>
+export const knowsProducers = (deps: PlannerDeps, partition: PartitionApi, id: PartitionId): boolean =>
   compactsHere(deps, partition, id) && partition.lastStableOffset !== null
 
 export async function prospectOf(
   deps: PlannerDeps,
   topic: Topic,
-  partition: PartitionStore,
+  partition: PartitionApi,
   id: PartitionId,
   pressure: Pressure,
 ): Promise<Prospect> {

@@ -17,7 +17,7 @@ import { slackOf } from '../../log/disk/background-throttle.ts'
 import { folderOfPartition, segmentPath, topicsFolder } from '../../log/disk/paths.ts'
 import { syncFolder } from '../../log/disk/whole-file.ts'
 import { removeSegmentFiles } from '../../log/flushing/partition-files.ts'
-import type { LogStore } from '../../log/log-store.ts'
+import type { LogManager } from '../../log/log-manager.ts'
 import { SealFile } from '../../log/segments/seal-file.ts'
 import { SegmentReplica } from '../../log/segments/segment-replica.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
@@ -28,7 +28,7 @@ import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { Piece, ReplicaConfirmation } from '../api/services.ts'
 
 export interface ReplicaReceiverDeps {
-  readonly store: LogStore
+  readonly logManager: LogManager
   readonly replicas: LocalReplicas
   readonly compute: Compute
   readonly node: () => Node
@@ -68,7 +68,7 @@ export class CompactedReplicaReceiver {
   }
 
   async take(staged: Staged, piece: Piece): Promise<KafkaErrorName> {
-    const { store, node } = this.#deps
+    const { logManager, node } = this.#deps
     if (node().metadata.partition(staged.partition) === null) return 'UNKNOWN_TOPIC_OR_PARTITION'
     const before = this.#receiving.get(staged.id)
     const isClosed = before !== undefined && (before.version >= 0 || before.checking !== null || before.isGivenUp)
@@ -79,24 +79,24 @@ export class CompactedReplicaReceiver {
     known.writes++
     try {
       if (before === undefined) {
-        await store.io.disk.makeDirectory(folderOf(staged))
-        await syncFolder(store.io.disk, topicsFolder)
+        await logManager.io.disk.makeDirectory(folderOf(staged))
+        await syncFolder(logManager.io.disk, topicsFolder)
       }
       return await this.#write(staged, piece)
     } finally {
       known.writes--
-      known.heardMs = store.io.clock.monotonicMs()
+      known.heardMs = logManager.io.clock.monotonicMs()
     }
   }
 
   async #write(staged: Staged, { isSeal, position, data, behindPercent }: Piece): Promise<KafkaErrorName> {
-    const { store } = this.#deps
-    if ((await store.io.disk.space()).freeBytes < freeBytesMin) return 'KAFKA_STORAGE_ERROR'
+    const { logManager } = this.#deps
+    if ((await logManager.io.disk.space()).freeBytes < freeBytesMin) return 'KAFKA_STORAGE_ERROR'
     try {
       return await this.#paceAt(behindPercent).write(data.length, async () => {
         if (this.#isTooLate(staged)) return 'INVALID_REQUEST'
         const path = `${pathOf(staged)}.${isSeal ? 'seal' : 'log'}.tmp`
-        await this.#beforeReplica(staged, store.descriptors.writeSynced(path, [data], position))
+        await this.#beforeReplica(staged, logManager.descriptors.writeSynced(path, [data], position))
         return 'NONE'
       })
     } catch (error) {
@@ -110,10 +110,10 @@ export class CompactedReplicaReceiver {
    * the replica, or null if the files are incomplete.
    */
   async vouch(staged: Staged, said: ReplicaConfirmation): Promise<{ diskId: DiskId; incarnation: number } | null> {
-    const { store, node } = this.#deps
+    const { logManager, node } = this.#deps
     const known = this.#receiving.get(staged.id)
     if (known === undefined || known.isGivenUp || known.writes > 0 || this.#isTooLate(staged)) return null
-    known.heardMs = store.io.clock.monotonicMs()
+    known.heardMs = logManager.io.clock.monotonicMs()
     if (known.version < 0) {
       known.checking ??= this.#beforeReplica(staged, this.#stage(known, said)).finally(() => {
         known.checking = null
@@ -137,18 +137,18 @@ export class CompactedReplicaReceiver {
    * transfer and have only the later pieces.
    */
   async #isWhole(staged: Staged, { bytes, checksum, behindPercent }: ReplicaConfirmation): Promise<boolean> {
-    const { store, replicas, compute } = this.#deps
-    const { disk } = store.io
+    const { logManager, replicas, compute } = this.#deps
+    const { disk } = logManager.io
     const path = pathOf(staged)
     try {
       for (const ending of ['seal', 'log']) {
-        await store.descriptors.forget(`${path}.${ending}.tmp`)
+        await logManager.descriptors.forget(`${path}.${ending}.tmp`)
         await disk.rename(`${path}.${ending}.tmp`, `${path}.${ending}`)
       }
       await syncFolder(disk, folderOf(staged))
-      const seal = await SealFile.open(`${path}.seal`, store.descriptors)
+      const seal = await SealFile.open(`${path}.seal`, logManager.descriptors)
       const record = recordOfSeal(staged.partition, staged, seal)
-      const replica = SegmentReplica.flushed({ record, path, descriptors: store.descriptors, seal })
+      const replica = SegmentReplica.flushed({ record, path, descriptors: logManager.descriptors, seal })
       const pace = this.#paceAt(behindPercent)
       const sum = await sumOfFile(replica, replicas.logOf(staged.partition), compute, undefined, pace)
       return sum.bytes === bytes && sum.checksum === checksum
@@ -160,14 +160,14 @@ export class CompactedReplicaReceiver {
 
   /** The sender's round waits for this node, which therefore takes on its slack. */
   #paceAt(behindPercent = 0): CompactionPace {
-    const { store, node } = this.#deps
-    return new CompactionPace(store, () => (node().conditions.isStrained ? 1 : slackOf(behindPercent, 0, 100)))
+    const { logManager, node } = this.#deps
+    return new CompactionPace(logManager, () => (node().conditions.isStrained ? 1 : slackOf(behindPercent, 0, 100)))
   }
 
   /** Deletes the received segments that can no longer be added to their partition's segment chain. */
   async sweep(): Promise<void> {
-    const { store, replicas, node } = this.#deps
-    const nowMs = store.io.clock.monotonicMs()
+    const { logManager, replicas, node } = this.#deps
+    const nowMs = logManager.io.clock.monotonicMs()
     for (const known of this.#receiving.values()) {
       const { staged, version, heardMs, checking, writes } = known
       if (version >= 0 && !replicas.staged.has(staged.id)) this.#receiving.delete(staged.id)
@@ -179,13 +179,18 @@ export class CompactedReplicaReceiver {
   }
 
   async #giveUp(known: Receiving): Promise<void> {
-    const { store, replicas } = this.#deps
+    const { logManager, replicas } = this.#deps
     const { staged } = known
     if (!this.#hasReplica(staged)) return this.#beforeReplica(staged, this.#removeAll(known))
     // Until the replica is flushed, it may be writing its seal file under the same temporary name.
     if (replicas.find(staged.id)?.replica.isFlushed === false) return
     const temporary = ['log', 'seal'].map(ending => `${pathOf(staged)}.${ending}.tmp`)
-    await removeSegmentFiles({ disk: store.io.disk, descriptors: store.descriptors }, folderOf(staged), temporary, [])
+    await removeSegmentFiles(
+      { disk: logManager.io.disk, descriptors: logManager.descriptors },
+      folderOf(staged),
+      temporary,
+      [],
+    )
     this.#receiving.delete(staged.id)
   }
 
@@ -195,7 +200,11 @@ export class CompactedReplicaReceiver {
     known.version = -1
     known.isGivenUp = true
     if (this.#deps.replicas.staged.has(staged.id)) await this.#deps.replicas.staged.discard(staged)
-    else await removeStaged({ disk: this.#deps.store.io.disk, descriptors: this.#deps.store.descriptors }, staged)
+    else
+      await removeStaged(
+        { disk: this.#deps.logManager.io.disk, descriptors: this.#deps.logManager.descriptors },
+        staged,
+      )
     this.#receiving.delete(staged.id)
   }
 

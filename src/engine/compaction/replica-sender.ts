@@ -8,12 +8,12 @@ import type { Timer } from '../../io/clock.ts'
 import { CompactionPace } from '../../log/compaction/pace.ts'
 import type { CompactedSegment } from '../../log/compaction/round.ts'
 import { folderOfPartition, segmentPath } from '../../log/disk/paths.ts'
-import type { LogStore } from '../../log/log-store.ts'
+import type { LogManager } from '../../log/log-manager.ts'
 import type { AskNode } from '../../wire/internal/peer-api.ts'
 import { pieceApi, vouchApi } from './staging-requests.ts'
 
 export interface ReplicaSenderDeps {
-  readonly store: LogStore
+  readonly logManager: LogManager
   /** The number of other nodes that must have the segment. */
   readonly needed: number
   readonly ask: AskNode
@@ -80,10 +80,10 @@ export class CompactedReplicaSender {
    * Collects the successful results. Waits for all attempts, but only for a grace period once enough have succeeded.
    */
   async #enough<T>(attempts: readonly Promise<T | null>[]): Promise<T[]> {
-    const { needed, store } = this.#deps
+    const { needed, logManager } = this.#deps
     const found: T[] = []
     const { promise: late, resolve: stop } = Promise.withResolvers<void>()
-    const { clock } = store.io
+    const { clock } = logManager.io
     const beganMs = clock.monotonicMs()
     let timer: Timer | null = null
     const note = (result: T | null) => {
@@ -103,19 +103,20 @@ export class CompactedReplicaSender {
   }
 
   async #giveOne(nodeId: NodeId): Promise<boolean> {
-    const { store, ask, check, slack } = this.#deps
+    const { logManager, ask, check, slack } = this.#deps
     // The size of a piece follows the link and the receiver's disk, because forwarded requests queue behind it.
-    const pace = new CompactionPace(store, slack)
+    const pace = new CompactionPace(logManager, slack)
     const { topicId, index } = this.#about
     const path = segmentPath(folderOfPartition(topicId, index), this.#made)
     for (const ending of ['log', 'seal'] as const) {
       if (this.#isOver) return false
-      const size = await store.descriptors.use(`${path}.${ending}`, 'read', file => file.size())
+      const size = await logManager.descriptors.use(`${path}.${ending}`, 'read', file => file.size())
       for (let position = 0; position < size; ) {
         check()
         const data = Buffer.allocUnsafe(Math.min(pace.pieceBytes, size - position))
         await pace.read(data.length, async () => {
-          if (!this.#isOver) await store.descriptors.use(`${path}.${ending}`, 'read', file => file.read(data, position))
+          if (!this.#isOver)
+            await logManager.descriptors.use(`${path}.${ending}`, 'read', file => file.read(data, position))
         })
         if (this.#isOver) return false
         const piece = { ...this.#about, isSeal: ending === 'seal', position, data, behindPercent: this.#behindPercent }

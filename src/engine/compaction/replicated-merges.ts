@@ -15,7 +15,7 @@ import { CopiedSegment } from '../../log/compaction/copied-segment.ts'
 import type { NewSegment } from '../../log/compaction/new-segment.ts'
 import { type CompactedSegment, SegmentDeleted } from '../../log/compaction/round.ts'
 import type { SealBody } from '../../log/segments/seal-file.ts'
-import type { PartitionStore, Topic } from '../api/storage.ts'
+import type { PartitionApi, Topic } from '../api/storage.ts'
 import { DamagedRuns } from '../rewriting/damaged-runs.ts'
 import { commonHolders, localMergeRulesOf, nextMerge } from '../rewriting/merge-policy.ts'
 import { beginMerge, type Rewritten, type SegmentRewriteDeps } from '../rewriting/rewrite.ts'
@@ -41,7 +41,7 @@ export class ReplicatedMerges {
   }
 
   /** The segments that this node should merge now, or null. */
-  dueIn(topic: Topic, partition: PartitionStore): readonly Segment[] | null {
+  dueIn(topic: Topic, partition: PartitionApi): readonly Segment[] | null {
     const { node, nodeId, replicas, configuredSettingsOf } = this.#deps
     const record = node().metadata.partition(partition)
     if (record === null || this.#settled.get(record) === topic.settings) return null
@@ -117,7 +117,10 @@ function summaryOf(seals: readonly SealBody[]): SealBody {
   const { maxTimestamp, maxTimestampBase } = seals.reduce((a, b) => (b.maxTimestamp > a.maxTimestamp ? b : a))
   return {
     ...seals.at(-1)!,
-    ...{ base, producersAtBase, maxTimestamp, maxTimestampBase },
+    base,
+    producersAtBase,
+    maxTimestamp,
+    maxTimestampBase,
     aborted: seals.flatMap(({ aborted }) => aborted),
     knowsProducers: seals.every(one => one.knowsProducers),
     timesSettled: seals.every(one => one.timesSettled),

@@ -20,7 +20,7 @@ import type { Command, CommandOf } from '../../cluster/commands.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { ServiceLifetime } from '../../io/lifetime.ts'
 import type { CompactedSegment } from '../../log/compaction/round.ts'
-import type { LogStore } from '../../log/log-store.ts'
+import type { LogManager } from '../../log/log-manager.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
 import type { RemoteReplicas } from '../api/storage.ts'
@@ -28,7 +28,7 @@ import { type Rewritten, spansEpochs } from '../rewriting/rewrite.ts'
 import { CompactedReplicaSender } from './replica-sender.ts'
 
 export interface SwapperDeps {
-  readonly store: LogStore
+  readonly logManager: LogManager
   readonly replicas: LocalReplicas
   readonly node: () => Node
   /** Returns null if there are no other nodes. */
@@ -66,7 +66,7 @@ export class SegmentSwapper {
 
   /** Allocates the id of a new segment, if the disk has space for `bytes`. */
   async takeId(bytes: number): Promise<SegmentId> {
-    const { freeBytes } = await this.#deps.store.io.disk.space()
+    const { freeBytes } = await this.#deps.logManager.io.disk.space()
     if (freeBytes < bytes + freeBytesMin)
       throw new TidelogError('DISK_FULL', 'there is no disk space for a new segment')
     const outcome = await this.#deps.propose({ do: 'takeSegmentId' })
@@ -158,13 +158,13 @@ export class SegmentSwapper {
     made: CompactedSegment,
     check: () => void,
   ): { replicas: CompactedReplicaSender; to: NodeId[] } | null {
-    const { node, others, store } = this.#deps
+    const { node, others, logManager } = this.#deps
     const ask = others()?.ask
     const newest = modelOf(node().metadata.partition(id), made.old)
     const holders = newest?.complete ?? newest?.replicas.map(({ nodeId }) => nodeId) ?? []
     const to = holders.filter(one => one !== node().peer.nodeId && node().isLive(one))
     if (ask === undefined || newest === undefined || to.length === 0) return null
-    const deps = { store, ask, check, slack: this.#slack, needed: newest.ackQuorum - 1 }
+    const deps = { logManager, ask, check, slack: this.#slack, needed: newest.ackQuorum - 1 }
     return { replicas: new CompactedReplicaSender(deps, id, made), to }
   }
 }

@@ -3,7 +3,7 @@
  * sends the files in pieces, then asks the receiver to confirm that it has the whole segment. Only nodes send these
  * requests.
  */
-import { diskId } from '../../cluster/state/record-tables.ts'
+import { diskId } from '../../cluster/state/record-schemas.ts'
 import { nodeApi } from '../../wire/internal/peer-api.ts'
 import { bool, bytes, int16, int32, int64, tagged, uint32, uuid } from '../../wire/messages/schema.ts'
 

@@ -5,7 +5,7 @@
 import type { Offset } from '../../base/ids.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { CompactionRules, SealedSegment } from '../../log/compaction/plan.ts'
-import type { PartitionStore, Topic } from '../api/storage.ts'
+import type { PartitionApi, Topic } from '../api/storage.ts'
 
 /** `stuck` is like `full`, and asks for a round even if the log is clean, because its tombstones may have expired. */
 export type Pressure = 'none' | 'near' | 'full' | 'stuck'
@@ -18,13 +18,13 @@ const restMsMax = 86_400_000
 export class TenantPressure {
   readonly #clock: Clock
   /** When each partition's last round ended. `restMs` doubles with each round that removes nothing. */
-  readonly #rounds = new WeakMap<PartitionStore, { readonly atMs: number; readonly restMs: number }>()
+  readonly #rounds = new WeakMap<PartitionApi, { readonly atMs: number; readonly restMs: number }>()
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  on({ fullness, settings }: Topic, partition: PartitionStore): Pressure {
+  on({ fullness, settings }: Topic, partition: PartitionApi): Pressure {
     if (fullness() < 1) return fullness() < nearShare ? 'none' : 'near'
     const last = this.#rounds.get(partition)
     if (last === undefined) return 'stuck'
@@ -32,7 +32,7 @@ export class TenantPressure {
     return this.#clock.monotonicMs() - last.atMs > restMs ? 'stuck' : 'full'
   }
 
-  noteRound(topic: Topic, partition: PartitionStore, removedRecords: number): void {
+  noteRound(topic: Topic, partition: PartitionApi, removedRecords: number): void {
     const before =
       this.on(topic, partition) === 'stuck' && removedRecords === 0 ? this.#rounds.get(partition) : undefined
     this.#rounds.set(partition, { atMs: this.#clock.monotonicMs(), restMs: before ? 2 * before.restMs : restMsMin })

@@ -5,7 +5,7 @@
 import { type Clock, deletionTimeMs } from '../../io/clock.ts'
 import type { Plan } from '../../log/compaction/plan.ts'
 import type { Horizon } from '../../log/compaction/round.ts'
-import type { PartitionStore } from '../api/storage.ts'
+import type { PartitionApi } from '../api/storage.ts'
 
 interface Known {
   horizon: Horizon | null
@@ -19,7 +19,7 @@ const readAfterMsMax = 600_000
 export class TombstoneSchedule {
   readonly #clock: Clock
   readonly #waitMs: number
-  readonly #known = new WeakMap<PartitionStore, Known>()
+  readonly #known = new WeakMap<PartitionApi, Known>()
 
   /** With an infinite `waitMs`, tombstones go only in ordinary rounds. */
   constructor(clock: Clock, waitMs: number) {
@@ -28,7 +28,7 @@ export class TombstoneSchedule {
   }
 
   /** Whether the clean segments need a round, or must be read because their horizon is unknown. */
-  isDue(partition: PartitionStore, clean: Plan): boolean {
+  isDue(partition: PartitionApi, clean: Plan): boolean {
     const nowMs = deletionTimeMs(this.#clock)
     if (!Number.isFinite(this.#waitMs) || !Number.isFinite(nowMs)) return false
     const known = this.#of(partition)
@@ -36,23 +36,23 @@ export class TombstoneSchedule {
     return dueMs <= nowMs && this.#clock.monotonicMs() >= known.notBeforeMs
   }
 
-  isKnown(partition: PartitionStore, { dirtyFrom }: Plan): boolean {
+  isKnown(partition: PartitionApi, { dirtyFrom }: Plan): boolean {
     return (this.#of(partition).horizon?.end ?? -1) >= dirtyFrom
   }
 
-  noteRound(partition: PartitionStore, plan: Plan, horizon: Horizon | null): void {
+  noteRound(partition: PartitionApi, plan: Plan, horizon: Horizon | null): void {
     if (horizon === null) this.#known.delete(partition)
     else if (!isForTombstones(plan)) this.#known.set(partition, { horizon, notBeforeMs: 0 })
     else this.#known.set(partition, { horizon, notBeforeMs: this.#clock.monotonicMs() + this.#waitMs })
   }
 
   /** Notes the result of reading the clean segments. */
-  noteRead(partition: PartitionStore, horizon: Horizon | null): void {
+  noteRead(partition: PartitionApi, horizon: Horizon | null): void {
     if (horizon === null) this.#known.delete(partition)
     else this.#of(partition).horizon = horizon
   }
 
-  #of(partition: PartitionStore): Known {
+  #of(partition: PartitionApi): Known {
     const notBeforeMs = this.#clock.monotonicMs() + Math.min(this.#waitMs, readAfterMsMax)
     const known = this.#known.get(partition) ?? { horizon: null, notBeforeMs }
     this.#known.set(partition, known)

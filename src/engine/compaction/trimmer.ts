@@ -26,7 +26,7 @@ import { CompactionPace } from '../../log/compaction/pace.ts'
 import { SegmentDeleted } from '../../log/compaction/round.ts'
 import { firstRecordIn, withoutTrimmed } from '../../log/compaction/trimmed-batches.ts'
 import { pieceBytes } from '../../log/disk/background-throttle.ts'
-import type { LogStore } from '../../log/log-store.ts'
+import type { LogManager } from '../../log/log-manager.ts'
 import { readValid, SegmentChecksummer } from '../../log/repair/rebuild-replica.ts'
 import type { SealBody } from '../../log/segments/seal-file.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
@@ -40,7 +40,7 @@ import { gather, knowsProducers, type LedPartition, type PlannerDeps } from './p
 import type { SegmentSwapper } from './segment-swapper.ts'
 
 export interface TrimmerDeps {
-  readonly store: LogStore
+  readonly logManager: LogManager
   readonly replicas: LocalReplicas
   readonly compute: Compute
   readonly node: () => Node
@@ -191,11 +191,11 @@ export class SegmentTrimmer {
 }
 
 /** Yields the verified batches of this node's replica. Rejects with CORRUPT if they are not the segment's. */
-async function* batchesOnDisk({ replicas, store }: TrimmerDeps, segment: Segment): AsyncGenerator<Buffer> {
+async function* batchesOnDisk({ replicas, logManager }: TrimmerDeps, segment: Segment): AsyncGenerator<Buffer> {
   const stored = replicas.find(segment.id)
   if (stored === undefined) throw new SegmentDeleted()
   const { log, replica } = stored
-  const pace = new CompactionPace(store)
+  const pace = new CompactionPace(logManager)
   const end = segment.end as Offset
   const sum = new SegmentChecksummer({ ...segment, end })
   while (sum.end < end) {

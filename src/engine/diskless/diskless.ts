@@ -9,8 +9,8 @@ import type { SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import type { Rope } from '../../base/rope.ts'
 import type { Batch } from '../../chain/messages.ts'
-import { isInJournal, type PartitionId } from '../../chain/segment.ts'
-import type { JournalSegment } from '../../cluster/journals.ts'
+import { isInDisklessJournal, type PartitionId } from '../../chain/segment.ts'
+import type { DisklessJournalSegment } from '../../cluster/diskless-journals.ts'
 import type { Timer } from '../../io/clock.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import type { SegmentReplica } from '../../log/segments/segment-replica.ts'
@@ -18,11 +18,11 @@ import type { CacheWatcher } from '../../node/local-replicas.ts'
 import { SegmentUploader, type UploadHooks } from '../tiering/uploader.ts'
 import { cachedBytes, dueUploads, evict } from './cache-copies.ts'
 import type { DisklessDeps } from './deps.ts'
-import type { JournalPlace } from './gatherer.ts'
+import type { DisklessJournalPlace } from './gatherer.ts'
 import { JournalVolume } from './journal-volume.ts'
-import { type Admittance, JournalWriter } from './journal-writer.ts'
+import { type Admittance, DisklessJournalWriter } from './journal-writer.ts'
 import { StoreReachability } from './store-reachability.ts'
-import { JournalTakeovers } from './takeovers.ts'
+import { DisklessTakeovers } from './takeovers.ts'
 
 export interface DisklessFigures {
   /** Bytes that are appended but not acknowledged yet. */
@@ -49,14 +49,14 @@ const leaveCheckMs = 50
 
 export class DisklessService implements CacheWatcher {
   readonly #deps: DisklessDeps
-  readonly #takeovers: JournalTakeovers
+  readonly #takeovers: DisklessTakeovers
   readonly #uploader: SegmentUploader
   readonly #reach: StoreReachability
   readonly #opened = new WeakMap<SegmentReplica, { readonly journal: number; readonly applied: number }>()
   readonly #waiters = new Set<() => void>()
   readonly #work = new Map<string, Promise<void>>()
   readonly #volume: JournalVolume | null
-  #writer: JournalWriter | null = null
+  #writer: DisklessJournalWriter | null = null
   #timer: Timer | null = null
   #isStarted = false
   /**
@@ -69,7 +69,7 @@ export class DisklessService implements CacheWatcher {
   constructor(deps: DisklessDeps, hooks: UploadHooks) {
     this.#deps = deps
     this.#volume = deps.volume && new JournalVolume(deps, deps.volume, () => this.#writer?.followPlace())
-    this.#takeovers = new JournalTakeovers(deps, ({ store }) =>
+    this.#takeovers = new DisklessTakeovers(deps, ({ store }) =>
       store === '' ? deps.urgentStore : (this.#volume?.storeOf(store) ?? null),
     )
     this.#reach = new StoreReachability(
@@ -219,13 +219,13 @@ export class DisklessService implements CacheWatcher {
   }
 
   /** A node has one open journal at a time. */
-  #writerOf(id: number): JournalWriter | null {
+  #writerOf(id: number): DisklessJournalWriter | null {
     if (this.#writer?.id === id) return this.#writer
     const journal = this.#deps.node().metadata.journals.records.get(id)
     if (journal?.state !== 'open') return null
     this.#writer?.stop()
     const wanted = () => this.#wantedPlace()
-    this.#writer = new JournalWriter(this.#deps, journal, wanted, () => {
+    this.#writer = new DisklessJournalWriter(this.#deps, journal, wanted, () => {
       for (const waiter of this.#waiters) waiter()
     })
     this.#hadRoomMs = this.#deps.clock.monotonicMs()
@@ -237,7 +237,7 @@ export class DisklessService implements CacheWatcher {
    * Chooses between the volume and the object store for the journal. A node that is stopping or draining uses the
    * object store, because its volume may disappear with the node.
    */
-  #wantedPlace(): JournalPlace {
+  #wantedPlace(): DisklessJournalPlace {
     const { node, nodeId, urgentStore } = this.#deps
     const isStaying = !this.#isLeaving && node().metadata.nodes.get(nodeId)?.state === 'active'
     return (isStaying ? this.#volume?.usable : null) ?? { id: '', store: urgentStore }
@@ -276,7 +276,7 @@ export class DisklessService implements CacheWatcher {
 
   // ── in the background
 
-  #segments(): JournalSegment[] {
+  #segments(): DisklessJournalSegment[] {
     return this.#writer === null ? [] : this.#deps.node().metadata.journals.segmentsOf(this.#writer.id)
   }
 
@@ -313,7 +313,7 @@ export class DisklessService implements CacheWatcher {
     writer.check()
     const corrupt = this.#deps.corruptSegments().find(id => {
       const found = node().metadata.journals.segment(writer.id, id)
-      return found !== undefined && isInJournal(found.segment)
+      return found !== undefined && isInDisklessJournal(found.segment)
     })
     if (corrupt !== undefined) writer.close(`the cache copy of segment ${corrupt} is corrupt`)
     if (node().freeSpaceOf(nodeId) !== 'none') this.#hadRoomMs = clock.monotonicMs()

@@ -11,14 +11,14 @@ import { backoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { SegmentId } from '../../base/ids.ts'
 import { commitAsWriter } from '../../chain/queries.ts'
-import { isInJournal } from '../../chain/segment.ts'
-import { sharedObjectsMax } from '../../cluster/journal-changes.ts'
-import type { JournalSegment } from '../../cluster/journals.ts'
+import { isInDisklessJournal } from '../../chain/segment.ts'
+import { sharedObjectsMax } from '../../cluster/diskless-journal-changes.ts'
+import type { DisklessJournalSegment } from '../../cluster/diskless-journals.ts'
 import { isStoreError, type ObjectStore } from '../../io/object-store.ts'
 import { endOf } from '../../log/segments/scan.ts'
-import { type CommitOf, type Gathered, SharedObjectPlanner } from '../../objects/journal/ledger.ts'
-import type { SentObject } from '../../objects/journal/queue.ts'
-import { putShared, SharedObjectWriter } from '../../objects/journal/shared-object.ts'
+import { type CommitOf, type Gathered, SharedObjectPlanner } from '../../objects/diskless/ledger.ts'
+import type { SentObject } from '../../objects/diskless/queue.ts'
+import { putShared, SharedObjectWriter } from '../../objects/diskless/shared-object.ts'
 import { journalObjectKey, type ObjectRef, sharedObjectKey } from '../../objects/keys.ts'
 import { withRetries } from '../../objects/retry.ts'
 import { UploadMemory } from '../../objects/upload-memory.ts'
@@ -34,7 +34,7 @@ export interface GathererHooks {
 }
 
 /** The location of a journal's numbered objects: a volume or the object store. */
-export interface JournalPlace {
+export interface DisklessJournalPlace {
   /** The volume's id as in the journal's metadata, or empty for the object store. */
   readonly id: string
   readonly store: ObjectStore
@@ -67,7 +67,7 @@ const gatherFromCount = 4096
 const untrimmedCountMax = 65_536
 const moveCheckMs = 50
 
-export class JournalTrimmer {
+export class DisklessJournalTrimmer {
   readonly #deps: DisklessDeps
   readonly #journal: number
   readonly #hooks: GathererHooks
@@ -75,9 +75,9 @@ export class JournalTrimmer {
   /** The shared objects that the journal's metadata lists. */
   #shared: readonly Shared[] = []
   #from = 0
-  #place: JournalPlace
+  #place: DisklessJournalPlace
   /** Where the journal moves once all of its batches are in shared objects; null if no move is pending. */
-  #nextPlace: JournalPlace | null = null
+  #nextPlace: DisklessJournalPlace | null = null
   #acknowledgedBelow = 0
   #newestHasRecords = false
   #gatheredBelow = 0
@@ -85,7 +85,7 @@ export class JournalTrimmer {
   #sinceMs: number | null = null
   #isWorking = false
 
-  constructor(deps: DisklessDeps, journal: number, place: JournalPlace, hooks: GathererHooks) {
+  constructor(deps: DisklessDeps, journal: number, place: DisklessJournalPlace, hooks: GathererHooks) {
     this.#deps = deps
     this.#journal = journal
     this.#place = place
@@ -133,7 +133,7 @@ export class JournalTrimmer {
    * Resolves when the journal's metadata names `place` as its location and needs no object in the former location. No
    * journal object may be acknowledged meanwhile.
    */
-  async moveTo(place: JournalPlace): Promise<void> {
+  async moveTo(place: DisklessJournalPlace): Promise<void> {
     this.#nextPlace = place
     while (this.#nextPlace !== null) {
       this.check()
@@ -159,10 +159,10 @@ export class JournalTrimmer {
   }
 
   /** Returns the segment if its records still depend on the journal. Null if the segment is uploaded or deleted. */
-  #pending(id: SegmentId): JournalSegment | null {
+  #pending(id: SegmentId): DisklessJournalSegment | null {
     const { metadata } = this.#deps.node()
     const found = metadata.journals.segment(this.#journal, id)
-    return found !== undefined && isInJournal(found.segment) && metadata.partition(found.partition) !== null
+    return found !== undefined && isInDisklessJournal(found.segment) && metadata.partition(found.partition) !== null
       ? found
       : null
   }

@@ -92,7 +92,8 @@ export class JournalVolume {
     const { clock, nodeId, report } = this.#deps
     const store = this.#mounted?.store
     if (this.problem === null || store === undefined || clock.monotonicMs() < this.#trialMs) return
-    const [key, bytes] = [`check/${nodeId}`, Buffer.alloc(trialBytes)]
+    const key = `check/${nodeId}`
+    const bytes = Buffer.alloc(trialBytes)
     await store.put(key, ropeOf(bytes), crc32c(bytes), true)
     await store.remove([key])
     if (clock.monotonicMs() < this.#trialMs) return

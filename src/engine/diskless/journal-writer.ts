@@ -1,6 +1,6 @@
 /**
  * Writes this node's open journal. It puts the batches of the node's diskless segments into numbered objects, and
- * reports to the replication core (`chain/`) up to which offset they are stored. `objects/journal/queue.ts` decides
+ * reports to the replication core (`chain/`) up to which offset they are stored. `objects/diskless/queue.ts` decides
  * which batches are sent when; `gatherer.ts` keeps the journal short.
  *
  * A journal begins in the object store, and can move between the store and a volume:
@@ -16,19 +16,19 @@ import type { Offset, SegmentId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import { peekRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import type { Batch } from '../../chain/messages.ts'
-import type { Journal } from '../../cluster/journals.ts'
+import type { DisklessJournal } from '../../cluster/diskless-journals.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
-import { expireProducers, noteBatch, type ProducerTable, tableOf } from '../../log/producers/producers.ts'
-import { bytesOf, encodeJournalObject } from '../../objects/journal/journal-object.ts'
-import { JournalUploadQueue, type SentObject } from '../../objects/journal/queue.ts'
-import { hasBody } from '../../objects/journal/shared-object.ts'
+import { byProducerId, expireProducers, noteBatch, type ProducerStates } from '../../log/producers/producers.ts'
+import { bytesOf, encodeJournalObject } from '../../objects/diskless/journal-object.ts'
+import { DisklessUploadQueue, type SentObject } from '../../objects/diskless/queue.ts'
+import { hasBody } from '../../objects/diskless/shared-object.ts'
 import { journalObjectKey } from '../../objects/keys.ts'
 import { withRetries } from '../../objects/retry.ts'
 import { UploadMemory } from '../../objects/upload-memory.ts'
 import { batchHeaderBytes } from '../../wire/record-batch.ts'
 import { proposeOrNull } from '../tiering/deps.ts'
 import { type DisklessDeps, whenStored } from './deps.ts'
-import { type JournalPlace, JournalTrimmer } from './gatherer.ts'
+import { type DisklessJournalPlace, DisklessJournalTrimmer } from './gatherer.ts'
 
 /**
  * Whether a batch may be appended. `refuse` means that the object store has stalled: requests that wait for the store
@@ -38,7 +38,7 @@ export type Admittance = 'take' | 'wait' | 'refuse'
 
 interface OpenSegment {
   /** The producer state after the segment's newest batch. */
-  readonly producers: ProducerTable
+  readonly producers: ProducerStates
   /** The offset up to which the journal has the segment. */
   end: Offset
   /**
@@ -56,27 +56,27 @@ const retryMsMax = 1000
 /** The interval between two puts to a volume. It is short because those requests are free. */
 const volumeAckMs = 2
 
-export class JournalWriter {
+export class DisklessJournalWriter {
   readonly id: number
-  readonly gatherer: JournalTrimmer
+  readonly gatherer: DisklessJournalTrimmer
   readonly #lifetime: ServiceLifetime
   readonly #deps: DisklessDeps
-  readonly #journal: Journal
-  readonly #wanted: () => JournalPlace
+  readonly #journal: DisklessJournal
+  readonly #wanted: () => DisklessJournalPlace
   readonly #onRoom: () => void
-  readonly #queue: JournalUploadQueue
+  readonly #queue: DisklessUploadQueue
   readonly #segments = new Map<SegmentId, OpenSegment>()
   /**
-   * The journal's location; null during a move. A finished put is acknowledged only if this is still the `JournalPlace`
-   * instance with which the put started.
+   * The journal's location; null during a move. A finished put is acknowledged only if this is still the
+   * `DisklessJournalPlace` instance with which the put started.
    */
-  #place: JournalPlace | null
+  #place: DisklessJournalPlace | null
   #heldBytes = 0
   /** When batches were last acknowledged, or when they began to wait. */
   #progressMs = 0
 
   /** `wanted` returns where the journal should be now. */
-  constructor(deps: DisklessDeps, journal: Journal, wanted: () => JournalPlace, onRoom: () => void) {
+  constructor(deps: DisklessDeps, journal: DisklessJournal, wanted: () => DisklessJournalPlace, onRoom: () => void) {
     this.id = journal.id
     this.#deps = deps
     this.#lifetime = new ServiceLifetime(deps.clock)
@@ -84,8 +84,8 @@ export class JournalWriter {
     this.#wanted = wanted
     this.#place = { id: '', store: deps.urgentStore }
     this.#onRoom = onRoom
-    this.#queue = new JournalUploadQueue({ objectBytes: deps.settings.journalObjectBytes, ackMs: deps.settings.ackMs })
-    this.gatherer = new JournalTrimmer(deps, journal.id, this.#place, {
+    this.#queue = new DisklessUploadQueue({ objectBytes: deps.settings.journalObjectBytes, ackMs: deps.settings.ackMs })
+    this.gatherer = new DisklessJournalTrimmer(deps, journal.id, this.#place, {
       isStopped: () => this.#lifetime.isOver,
       onTrimmed: () => this.#progress(),
       onError: error => this.#failed(error),
@@ -110,7 +110,7 @@ export class JournalWriter {
    * Writes to the new location only after the metadata in the object store includes the move, because a restore from
    * older metadata would search for the journal in its former location.
    */
-  async #moveTo(place: JournalPlace): Promise<void> {
+  async #moveTo(place: DisklessJournalPlace): Promise<void> {
     await this.gatherer.moveTo(place)
     await whenStored(this.#deps)
     if (this.#lifetime.isOver) return
@@ -147,7 +147,7 @@ export class JournalWriter {
     if (this.waitingBytes === 0) this.#progressMs = clock.monotonicMs()
     const known = this.#segments.get(id)
     const atBase = known === undefined ? (node().chain?.segments.get(id)?.producersAtBase ?? null) : null
-    const { producers } = known ?? this.#begin(id, batch.base, tableOf(atBase ?? []), openedAt)
+    const { producers } = known ?? this.#begin(id, batch.base, byProducerId(atBase ?? []), openedAt)
     const { base, end, producerId } = batch
     noteBatch(producers, batch, base, end, clock.nowMs(), batch.transaction ?? null)
     // Copy the header, because a batch that is appended again after a roll gets its new offset and epoch in place.
@@ -162,7 +162,7 @@ export class JournalWriter {
    * Starts tracking a segment. Its batches are not acknowledged until the metadata entry that opened it is in the
    * object store, because a restore from older metadata would not know the segment.
    */
-  #begin(id: SegmentId, base: Offset, producers: ProducerTable, openedAt: number): OpenSegment {
+  #begin(id: SegmentId, base: Offset, producers: ProducerStates, openedAt: number): OpenSegment {
     const segment: OpenSegment = { producers, end: base, heldBytes: 0, cancelWait: () => {} }
     this.#segments.set(id, segment)
     segment.cancelWait = this.#deps.node().stored.when(openedAt, () => {
@@ -244,7 +244,7 @@ export class JournalWriter {
     })
   }
 
-  async #put(object: SentObject, place: JournalPlace): Promise<void> {
+  async #put(object: SentObject, place: DisklessJournalPlace): Promise<void> {
     const { store } = place
     const { clusterId, lifetime, logs, storeCheck } = this.#deps
     const key = journalObjectKey(clusterId, this.id, object.number)

@@ -9,7 +9,7 @@
 import { nextBackoffMs } from '../../base/backoff.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { isStoreError } from '../../io/object-store.ts'
-import { checkFolder, fencingAdvice, rounds, whyNotAtomic } from '../../objects/journal/only-new.ts'
+import { checkFolder, fencingAdvice, rounds, whyNotAtomic } from '../../objects/diskless/only-new.ts'
 import { listMetadata } from '../../objects/metadata-folder.ts'
 import { newestEra } from '../../objects/store-ownership.ts'
 import type { TieringDeps } from '../tiering/deps.ts'

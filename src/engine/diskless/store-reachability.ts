@@ -16,7 +16,7 @@ import { mayWrite } from '../../cluster/eligibility.ts'
 import { isStoreError } from '../../io/object-store.ts'
 import { within } from '../../io/waits.ts'
 import { RelapseBackoff } from '../../node/conditions/relapse-backoff.ts'
-import { checkFolder, removeSoonAfterPut } from '../../objects/journal/only-new.ts'
+import { checkFolder, removeSoonAfterPut } from '../../objects/diskless/only-new.ts'
 import { proposeOrNull } from '../tiering/deps.ts'
 import type { DisklessDeps } from './deps.ts'
 
@@ -79,7 +79,8 @@ export class StoreReachability {
       await lifetime.sleep(probeMsMax).catch(() => {})
       return storeCheck.isPassed
     }
-    const [key, bytes] = [`${checkFolder(random)}probe`, Buffer.of(0)]
+    const key = `${checkFolder(random)}probe`
+    const bytes = Buffer.of(0)
     const putting = urgentStore.put(key, ropeOf(bytes), crc32c(bytes), false)
     putting.then(() => removeSoonAfterPut(urgentStore, [key], waitMs => lifetime.sleep(waitMs))).catch(() => {})
     try {

@@ -1,5 +1,5 @@
 /**
- * Drives the takeover of closed journals (`objects/journal/takeover.ts`). It needs no order from the controller,
+ * Drives the takeover of closed journals (`objects/diskless/takeover.ts`). It needs no order from the controller,
  * because every node ranks the live nodes for a journal in the same way. The first node begins immediately, and each
  * other node begins after a delay proportional to its rank.
  */
@@ -9,12 +9,12 @@ import type { NodeId } from '../../base/ids.ts'
 import { InvariantViolation } from '../../base/invariant.ts'
 import type { PartitionId } from '../../chain/segment.ts'
 import { placeNext } from '../../cluster/control/placement.ts'
+import type { DisklessJournal } from '../../cluster/diskless-journals.ts'
 import { pendingSegments } from '../../cluster/holdings.ts'
-import type { Journal } from '../../cluster/journals.ts'
 import { addPlacement } from '../../cluster/node-load.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
-import type { JournalStore } from '../../objects/journal/sealing.ts'
-import { lossLines, takeInCommands, takeOverJournal } from '../../objects/journal/takeover.ts'
+import type { JournalStore } from '../../objects/diskless/sealing.ts'
+import { lossLines, takeInCommands, takeOverJournal } from '../../objects/diskless/takeover.ts'
 import { retryingStore } from '../../objects/retry.ts'
 import { missingVolumeText } from '../../restore/from-store/diskless-journals.ts'
 import { confirmMetadata, proposeOrNull } from '../tiering/deps.ts'
@@ -39,10 +39,10 @@ const underWayMax = 2
 const retryMsMax = 1600
 const tellAgainMs = 60_000
 
-export class JournalTakeovers {
+export class DisklessTakeovers {
   completed = 0
   readonly #deps: DisklessDeps
-  readonly #storeOf: (journal: Journal) => ObjectStore | null
+  readonly #storeOf: (journal: DisklessJournal) => ObjectStore | null
   readonly #watched = new Map<number, Watched>()
   /**
    * Journals on volumes that were already closed when this node started. An operator may have started the node to take
@@ -51,7 +51,7 @@ export class JournalTakeovers {
   #awaited: ReadonlySet<number> = new Set()
 
   /** `storeOf` returns null for a journal on a volume that this node does not see. */
-  constructor(deps: DisklessDeps, storeOf: (journal: Journal) => ObjectStore | null) {
+  constructor(deps: DisklessDeps, storeOf: (journal: DisklessJournal) => ObjectStore | null) {
     this.#deps = deps
     this.#storeOf = storeOf
   }
@@ -103,13 +103,13 @@ export class JournalTakeovers {
    * before this node started, because the flag may have been left on the command line. Every node that might have the
    * volume must also have had time to take the journal over.
    */
-  #mayGiveUp({ id }: Journal, waitedMs: number): boolean {
+  #mayGiveUp({ id }: DisklessJournal, waitedMs: number): boolean {
     const { logs, node } = this.#deps
     const up = [...node().metadata.nodes.values()].filter(({ isUp }) => isUp)
     return logs.settings.acceptDataLoss && this.#awaited.has(id) && waitedMs >= up.length * turnMs
   }
 
-  #tell(journal: Journal, watched: Watched, why: string): void {
+  #tell(journal: DisklessJournal, watched: Watched, why: string): void {
     const { clock, report } = this.#deps
     watched.problem = waitingText(journal, why)
     if (clock.monotonicMs() - watched.toldMs < tellAgainMs) return
@@ -121,14 +121,14 @@ export class JournalTakeovers {
    * This node's rank for taking over a journal. The journal's own node is first if it is up and reaches the store. The
    * others follow in circular id order, so that the journals of different nodes go to different nodes.
    */
-  #rank({ nodeId: owner }: Journal): number {
+  #rank({ nodeId: owner }: DisklessJournal): number {
     const { node, nodeId } = this.#deps
     const place = (id: NodeId) => ((id - owner) >>> 0) + (node().lacksStore(id) ? 2 ** 32 : 0)
     const up = [...node().metadata.nodes].filter(([, { isUp }]) => isUp)
     return up.filter(([id]) => place(id) < place(nodeId)).length
   }
 
-  async #attempt(journal: Journal, store: ObjectStore | null, watched: Watched): Promise<void> {
+  async #attempt(journal: DisklessJournal, store: ObjectStore | null, watched: Watched): Promise<void> {
     const { clock, node, fail } = this.#deps
     watched.isUnderWay = true
     try {
@@ -148,7 +148,7 @@ export class JournalTakeovers {
     }
   }
 
-  async #takeOver(journal: Journal, journalStore: ObjectStore | null): Promise<void> {
+  async #takeOver(journal: DisklessJournal, journalStore: ObjectStore | null): Promise<void> {
     const { clusterId, urgentStore, nextName, node, clock, logs, report } = this.#deps
     await this.#deps.storeCheck.whenPassed(() => node().metadata.journals.records.get(journal.id)?.state === 'closed')
     const pending = pendingSegments(node().metadata, journal.id)
@@ -213,5 +213,5 @@ export class JournalTakeovers {
   }
 }
 
-const waitingText = ({ nodeId }: Journal, why: string) =>
+const waitingText = ({ nodeId }: DisklessJournal, why: string) =>
   `the stored partitions of node ${nodeId} wait for the takeover of its journal: ${why}`

@@ -48,6 +48,7 @@ function count(counts: Map<NodeId, number>, nodeId: NodeId): void {
 function unevenText(counts: ReadonlyMap<NodeId, number>, what: string): string | null {
   if (!isUneven([...counts.values()])) return null
   const sorted = [...counts].sort(([, a], [, b]) => b - a)
-  const [[fullest, most], [emptiest, least]] = [sorted[0], sorted.at(-1)] as [[NodeId, number], [NodeId, number]]
+  const [fullest, most] = sorted[0] as [NodeId, number]
+  const [emptiest, least] = sorted.at(-1) as [NodeId, number]
   return `node ${fullest} has ${most} of their ${what}, and node ${emptiest} has ${least}`
 }

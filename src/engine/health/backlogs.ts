@@ -101,7 +101,9 @@ class BacklogTrend {
     this.#samples = bytes === 0 ? [] : [...this.#samples, bytes].slice(-3 * samplesPerPeriod)
     const lowestIn = (period: number) =>
       Math.min(...this.#samples.slice(period * samplesPerPeriod, (period + 1) * samplesPerPeriod))
-    const [first, second, third] = [lowestIn(0), lowestIn(1), lowestIn(2)]
+    const first = lowestIn(0)
+    const second = lowestIn(1)
+    const third = lowestIn(2)
     // Steady growth is an ever smaller share of the backlog, so the minimum applies only until the note appears.
     const isEnough = this.isGrowing || third - first >= Math.max(growthMin.share * first, growthMin.bytes)
     this.isGrowing = this.#samples.length === 3 * samplesPerPeriod && first < second && second < third && isEnough

@@ -13,7 +13,7 @@ import { apis } from '../../wire/api-keys.ts'
 import { buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import type { BrokerEvent } from '../api/events.ts'
-import type { PartitionStore } from '../api/storage.ts'
+import type { PartitionApi } from '../api/storage.ts'
 
 const hourMs = 3_600_000
 const ids = [1, 2, 3] as NodeId[]
@@ -53,10 +53,16 @@ async function start(aheadMs: number) {
     }
   }
   const partition = (id: number, name: string) =>
-    cluster.node(id).engine.topicByName(name)?.partitions[0] as PartitionStore
+    cluster.node(id).engine.topicByName(name)?.partitions[0] as PartitionApi
   const leads = (id: number, name: string) => partition(id, name)?.leader === id && partition(id, name).isReady
   return {
-    ...{ cluster, time, skew, events, wait, until, partition },
+    cluster,
+    time,
+    skew,
+    events,
+    wait,
+    until,
+    partition,
     async create(name: string, leader: number, configs: Record<string, string>) {
       const spec = { name, partitions: 1, replicationFactor: 3, assignments: [firstIs(leader)] }
       await cluster.node(leader).engine.createTopic({ ...spec, configs: new Map(Object.entries(configs)) })

@@ -223,7 +223,8 @@ export class ClusterHealth implements Health {
     ]
     const firstSet = (wanted: string) =>
       configs.flatMap(([, all]) => all).find(({ name, value }) => name === wanted && value !== '')?.value ?? ''
-    const [readsGroups, userPrefix] = [firstSet('tidelog.groups.claim') !== '', firstSet('tidelog.token.user.prefix')]
+    const readsGroups = firstSet('tidelog.groups.claim') !== ''
+    const userPrefix = firstSet('tidelog.token.user.prefix')
     const nodeNotes = [
       ...responses.flatMap(([, health]) => (health?.notes ?? []) as readonly ClusterNote[]),
       ...differingConfigNotes(configs, metadata.security.users.size > 0),
@@ -235,7 +236,8 @@ export class ClusterHealth implements Health {
 
   /** The other nodes that have been told to stop. */
   async stoppingNodes(): Promise<NodeId[]> {
-    const [node, ask] = [this.#deps.node(), this.#deps.others()?.ask]
+    const node = this.#deps.node()
+    const ask = this.#deps.others()?.ask
     const responses = ask && (await askNodeHealth(node, ask))
     const waits = (nodeId: NodeId) => responses?.get(nodeId)?.notes.some(({ code }) => code === 'NODE_STOPPING')
     return node.others.filter(nodeId => node.isLeaving(nodeId) || waits(nodeId))

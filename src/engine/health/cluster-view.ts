@@ -26,7 +26,7 @@ import {
 } from '../../wire/internal/cluster-findings.ts'
 import { type Drain, drainText } from '../api/departures.ts'
 import type { CorruptionReport, CorruptSegment } from '../api/services.ts'
-import type { ClusterNode, PartitionStore, Storage, Topic } from '../api/storage.ts'
+import type { ClusterNode, PartitionApi, Storage, Topic } from '../api/storage.ts'
 import { assignmentNotes } from './assignment-notes.ts'
 import { corruptionProblems } from './corruption-report.ts'
 import { isLostRange, type Lack, lackOf, nothing, offsetsText, whyLacking } from './missing-replicas.ts'
@@ -53,7 +53,7 @@ interface Counts {
 /** A partition that lacks replicas or a leader. */
 export interface AffectedPartition {
   readonly topic: string
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   /** Whether some or all of its records cannot be read. */
   readonly isUnreadable: boolean
   readonly why: string
@@ -273,7 +273,7 @@ class PartitionHealthSummary {
     }
   }
 
-  #hasQuorumInOneRack({ settings }: Topic, { redundancy: { wanted, acknowledging } }: PartitionStore): boolean {
+  #hasQuorumInOneRack({ settings }: Topic, { redundancy: { wanted, acknowledging } }: PartitionApi): boolean {
     if (this.#racks.size === 0) return false
     const quorum =
       settings.flush === 'store'
@@ -283,7 +283,7 @@ class PartitionHealthSummary {
     return quorum > 1 && racks.some(rack => racks.filter(other => other === rack).length >= quorum)
   }
 
-  #addPartition({ id, name, settings }: Topic, partition: PartitionStore, wanted: number): void {
+  #addPartition({ id, name, settings }: Topic, partition: PartitionApi, wanted: number): void {
     const { leader, replicas, redundancy } = partition
     const { partitions } = this
     partitions.total++
@@ -332,7 +332,7 @@ class PartitionHealthSummary {
     affected.push({ topic: name, partition, isUnreadable, why: whys.filter(why => why !== '').join(', ') || tooFew })
   }
 
-  #addUnreadable(topic: string, { index, leader, redundancy: { unreadable } }: PartitionStore): void {
+  #addUnreadable(topic: string, { index, leader, redundancy: { unreadable } }: PartitionApi): void {
     const lost = unreadable.filter(isLostRange)
     if (lost.length > 0) this.unreadable.lost++
     this.unreadable.lostRanges += lost.length

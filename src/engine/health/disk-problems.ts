@@ -5,12 +5,12 @@
 import { fullDiskRemedy } from '../../base/errors.ts'
 import type { NodeId } from '../../base/ids.ts'
 import { hasBrokerRole } from '../../cluster/eligibility.ts'
-import type { LogStore } from '../../log/log-store.ts'
+import type { LogManager } from '../../log/log-manager.ts'
 import type { Node } from '../../node/node.ts'
 import type { NodeProblem } from '../../wire/internal/cluster-findings.ts'
 import type { Topic } from '../api/storage.ts'
 
-export type Disks = Pick<LogStore, 'room' | 'hungDisks'>
+export type Disks = Pick<LogManager, 'room' | 'hungDisks'>
 
 export function diskProblems({ room, hungDisks }: Disks, node: Node, topics: () => readonly Topic[]): NodeProblem[] {
   if (!room.isFull && hungDisks.length === 0) return []

@@ -83,7 +83,8 @@ function whyNotCopied(node: Observer, pending: Pending, leaving: NodeId, staying
   if (able.length === 0) {
     const say = (nodeIds: readonly NodeId[], one: string, several: string) =>
       nodeIds.length === 0 ? [] : [`${nodesText(nodeIds)} ${nodeIds.length === 1 ? one : several}`]
-    const [full, down] = [targets.filter(id => isUp(node, id)), targets.filter(id => !isUp(node, id))]
+    const full = targets.filter(id => isUp(node, id))
+    const down = targets.filter(id => !isUp(node, id))
     const whys = [...say(down, 'is down', 'are down'), ...say(full, 'has a full disk', 'have full disks')]
     return ['NO_TARGET', `no node can take its replicas, as ${whys.join(' and ')}`]
   }

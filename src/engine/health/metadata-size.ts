@@ -16,7 +16,8 @@ export function sizeNotes(
   { topics, registry }: Pick<Metadata, 'topics' | 'registry'>,
   schemasBytesMax: number,
 ): ClusterNote[] {
-  let [partitions, segments] = [0, 0]
+  let partitions = 0
+  let segments = 0
   for (const topic of topics.values()) {
     partitions += topic.partitions.length
     for (const { chain } of topic.partitions) segments += chain.length

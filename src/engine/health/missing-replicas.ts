@@ -2,7 +2,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import { lacksReplicas, type UnreadableRange } from '../../cluster/redundancy.ts'
 import { nodesText } from '../../wire/internal/cluster-findings.ts'
-import type { PartitionStore } from '../api/storage.ts'
+import type { PartitionApi } from '../api/storage.ts'
 
 /** The replicas that a partition should have but lacks. */
 export interface Lack {
@@ -18,7 +18,7 @@ export interface Lack {
 
 export const nothing: Lack = { missing: [], unplacedOpen: 0, unplaced: 0 }
 
-export function lackOf(partition: PartitionStore, wanted: number, down: ReadonlySet<NodeId>): Lack {
+export function lackOf(partition: PartitionApi, wanted: number, down: ReadonlySet<NodeId>): Lack {
   if (!lacksReplicas(partition.redundancy, wanted)) return nothing
   const { acknowledging, lacking, unplaced, unreadable } = partition.redundancy
   // No node can catch up with an open segment that is lost.
@@ -40,7 +40,7 @@ export function lackOf(partition: PartitionStore, wanted: number, down: Readonly
  * Describes the partition's missing replicas for the operator. Returns an empty string if none is missing and the
  * partition has a leader.
  */
-export function whyLacking(partition: PartitionStore, wanted: number, lack: Lack, down: ReadonlySet<NodeId>): string {
+export function whyLacking(partition: PartitionApi, wanted: number, lack: Lack, down: ReadonlySet<NodeId>): string {
   const { unreadable } = partition.redundancy
   const dead = lack.missing.filter(nodeId => down.has(nodeId))
   const behind = lack.missing.filter(nodeId => !down.has(nodeId))

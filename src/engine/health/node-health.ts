@@ -4,7 +4,7 @@
  */
 
 import type { NodeId } from '../../base/ids.ts'
-import { segmentId } from '../../cluster/state/record-tables.ts'
+import { segmentId } from '../../cluster/state/record-schemas.ts'
 import type { SharedConfig } from '../../config/shared-configs.ts'
 import type { Node } from '../../node/node.ts'
 import type { NodeProblem } from '../../wire/internal/cluster-findings.ts'

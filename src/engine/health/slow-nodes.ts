@@ -1,6 +1,6 @@
 /** Names what makes a cluster slow. These are notes, so that a node's quiet time holds up no rolling restart. */
 import type { NodeId } from '../../base/ids.ts'
-import { badLinks, nodesWith, peersWith, type Symptom } from '../../cluster/control/sickness.ts'
+import { badPaths, nodesWith, peersWith, type Symptom } from '../../cluster/control/sickness.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import type { ClusterConditions } from '../../node/conditions/conditions.ts'
 import { type ClusterNote, nodesText } from '../../wire/internal/cluster-findings.ts'
@@ -22,18 +22,18 @@ export function slownessNotes(
   const overloaded = nodesWith(symptoms, 'load')
   for (const nodeId of sorted(overloaded))
     say(`the clients of node ${nodeId} fill its network link: spread their load over more partitions, or set a quota`)
-  // Lag of a node that is down is not blamed on a link: the node renews no lease, so it cannot report a slow disk.
+  // Lag of a node that is down is not blamed on a path: the node renews no lease, so it cannot report a slow disk.
   const isExplained = ({ nodeId, peerId }: Symptom) =>
     nodes.get(peerId)?.isUp === false || overloaded.has(nodeId) || overloaded.has(peerId)
   const known = symptoms.filter(symptom => symptom.kind !== 'lag' || !isExplained(symptom))
-  const links = badLinks(known.filter(({ nodeId, peerId }) => !stalling.has(nodeId) && !stalling.has(peerId)))
-  // Each link is named once, with the end that has more bad links.
-  for (const [nodeId, peers] of [...links].sort((a, b) => b[1].size - a[1].size || a[0] - b[0])) {
-    for (const peerId of peers) links.get(peerId)?.delete(nodeId)
+  const paths = badPaths(known.filter(({ nodeId, peerId }) => !stalling.has(nodeId) && !stalling.has(peerId)))
+  // Each path is named once, with the end that has more bad paths.
+  for (const [nodeId, peers] of [...paths].sort((a, b) => b[1].size - a[1].size || a[0] - b[0])) {
+    for (const peerId of peers) paths.get(peerId)?.delete(nodeId)
     if (peers.size === 0) continue
-    const link = `the link between node ${nodeId} and ${nodesText(sorted(peers))}`
+    const path = `the link between node ${nodeId} and ${nodesText(sorted(peers))}`
     say(
-      `${link} is slow or keeps breaking: check for crashes and pauses of these nodes, packet loss, the bandwidth and the MTU`,
+      `${path} is slow or keeps breaking: check for crashes and pauses of these nodes, packet loss, the bandwidth and the MTU`,
     )
   }
   if (leaseMs > 0) {

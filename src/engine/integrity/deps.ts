@@ -4,7 +4,7 @@ import type { Command } from '../../cluster/commands.ts'
 import type { Outcome } from '../../cluster/outcome.ts'
 import type { ScrubSettings } from '../../config/compaction-settings.ts'
 import type { Compute } from '../../io/compute.ts'
-import type { LogStore } from '../../log/log-store.ts'
+import type { LogManager } from '../../log/log-manager.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
 import type { BrokerEvent } from '../api/events.ts'
@@ -12,7 +12,7 @@ import type { RemoteReplicas } from '../api/storage.ts'
 import type { TieredReads } from '../tiering/tiered-reads.ts'
 
 export interface IntegrityDeps {
-  readonly store: LogStore
+  readonly logManager: LogManager
   readonly replicas: LocalReplicas
   readonly compute: Compute
   /** Undefined disables scrubbing. */

@@ -44,11 +44,14 @@ async function start(set: Record<string, string>, replicas = [1, 2, 3], store?: 
     segmentPath(folderOfPartition(world.partition(world.leader(name), name).topicId, 0), world.chain(name)[segment]!)
   const filesOf = (id: number) => world.cluster.node(id).disk.files
   return Object.assign(world, {
-    ...{ written, pathOf, filesOf },
+    written,
+    pathOf,
+    filesOf,
     /** Five more batches, a second apart, in the files of all replicas; `seals`: as a sealed segment. */
     async fill(seals = true) {
       for (let i = 0; i < 5; i++) {
-        const [key, value] = [`k${i}`, `${written.length % 10}`.repeat(valueBytes)]
+        const key = `k${i}`
+        const value = `${written.length % 10}`.repeat(valueBytes)
         await world.write(buildBatch([{ key, value }], { baseTimestamp: 1000 * written.length }))
         written.push(`${key}=${value}`)
       }
@@ -126,7 +129,8 @@ describe('one corrupt replica among three of a sealed segment', () => {
     await using world = await start({ ...scrubbing, 'tidelog.scrub.bytes.per.second': '100000' })
     for (const _ of Object.values(damages)) await world.fill()
     const scrubbed = () => world.cluster.node(2).engine.figures().integrity
-    const [sinceMs, { scrubbedBytes, scrubPasses }] = [world.time.monotonicMs(), scrubbed()]
+    const sinceMs = world.time.monotonicMs()
+    const { scrubbedBytes, scrubPasses } = scrubbed()
     await world.until('a whole pass', () => scrubbed().scrubPasses >= scrubPasses + 2)
     assert.ok(scrubbed().scrubbedBytes - scrubbedBytes <= (world.time.monotonicMs() - sinceMs) * 100)
     assert.deepEqual(world.told('corrupt'), [])
@@ -142,7 +146,8 @@ describe('one corrupt replica among three of a sealed segment', () => {
   test('does not count as in sync until it is repaired, also after a restart', async () => {
     await using world = await start(scrubbing)
     await world.fill()
-    const [path, bytes] = [world.pathOf(0), Buffer.from(world.filesOf(3).peek(`${world.pathOf(0)}.log`))]
+    const path = world.pathOf(0)
+    const bytes = Buffer.from(world.filesOf(3).peek(`${world.pathOf(0)}.log`))
     world.cluster.refusesCalls = true
     flipIn(1)(world.filesOf(3), path)
     await world.until('it does not count', () => world.chain()[0]?.complete?.length === 2)
@@ -160,7 +165,8 @@ describe('one corrupt replica among three of a sealed segment', () => {
     await using world = await start(quiet)
     for (let i = 0; i < 2; i++) await world.fill()
     // The length of one batch, and the sign of another's highest timestamp.
-    const [first, second] = [world.pathOf(0), world.pathOf(1)]
+    const first = world.pathOf(0)
+    const second = world.pathOf(1)
     await world.damageAtRest({
       1: files => {
         flipIn(2, 9)(files, first)
@@ -175,7 +181,8 @@ describe('one corrupt replica among three of a sealed segment', () => {
   test('is repaired if its index file (.seal) is missing at startup, and keeps its batches', async () => {
     await using world = await start(quiet, [1, 2])
     await world.fill()
-    const [path, bytes] = [world.pathOf(0), Buffer.from(world.filesOf(1).peek(`${world.pathOf(0)}.log`))]
+    const path = world.pathOf(0)
+    const bytes = Buffer.from(world.filesOf(1).peek(`${world.pathOf(0)}.log`))
     const hasTable = () =>
       world
         .filesOf(2)
@@ -210,7 +217,8 @@ describe('one corrupt replica among three of a sealed segment', () => {
   test('is repaired below the log start too', async () => {
     await using world = await start(scrubbing)
     await world.fill()
-    const [path, bytes] = [world.pathOf(0), Buffer.from(world.filesOf(1).peek(`${world.pathOf(0)}.log`))]
+    const path = world.pathOf(0)
+    const bytes = Buffer.from(world.filesOf(1).peek(`${world.pathOf(0)}.log`))
     await world.partition(1).deleteRecords(3 as Offset)
     flipIn(1)(world.filesOf(2), path)
     await assertRepaired(world, [2], path, bytes)
@@ -241,9 +249,10 @@ describe('a corrupt open segment', () => {
     await using world = await start(scrubbing)
     for (let i = 0; i < 3; i++) await world.append('large', 'v'.repeat(100_000))
     await world.until('the file has it', () => world.partition(2).log.replicas[0]?.progress.flushedEnd === 3)
-    const [path, bytes] = [world.pathOf(0), Buffer.from(world.filesOf(2).peek(`${world.pathOf(0)}.log`))]
+    const path = world.pathOf(0)
+    const bytes = Buffer.from(world.filesOf(2).peek(`${world.pathOf(0)}.log`))
     world.filesOf(2).remove(`${path}.log`)
-    await world.partition(2).log.store.descriptors.forget(`${path}.log`)
+    await world.partition(2).log.logManager.descriptors.forget(`${path}.log`)
     await assertRepaired(world, [2], path, bytes)
   })
 
@@ -251,7 +260,8 @@ describe('a corrupt open segment', () => {
     await using world = await start(quiet, [1, 2, 3])
     for (let i = 0; i < 3; i++) await world.fill(false)
     await inFiles(world)
-    const [path, bytes] = [world.pathOf(0), Buffer.from(world.filesOf(1).peek(`${world.pathOf(0)}.log`))]
+    const path = world.pathOf(0)
+    const bytes = Buffer.from(world.filesOf(1).peek(`${world.pathOf(0)}.log`))
     const { files } = await world.cluster.stop(3)
     await world.until('it is sealed', () => world.chain()[0]?.end === 15)
     await world.damageAtRest({ 1: flipIn(2), 2: flipIn(2) })
@@ -265,7 +275,8 @@ describe('several corrupt replicas', () => {
   test('repair each other if they are corrupt in different places', async () => {
     await using world = await start(quiet)
     await world.fill()
-    const [path, bytes] = [world.pathOf(0), Buffer.from(world.filesOf(1).peek(`${world.pathOf(0)}.log`))]
+    const path = world.pathOf(0)
+    const bytes = Buffer.from(world.filesOf(1).peek(`${world.pathOf(0)}.log`))
     const both =
       (...some: Damage[]): Damage =>
       (files, at) =>
@@ -467,7 +478,8 @@ test('a group coordinator with a corrupt replica waits for an intact one, and re
 test('the only replica, if corrupt, is bypassed by reads and repaired from the object store', async () => {
   await using world = await start(quiet, [2], new MemoryStore())
   await world.fill()
-  const [path, bytes] = [world.pathOf(0), Buffer.from(world.filesOf(2).peek(`${world.pathOf(0)}.log`))]
+  const path = world.pathOf(0)
+  const bytes = Buffer.from(world.filesOf(2).peek(`${world.pathOf(0)}.log`))
   await world.until('it is uploaded', () => isUploaded(world.chain()[0]!))
   await world.damageAtRest({ 2: flipIn(2) })
   assert.deepEqual(await world.read(), world.written)

@@ -17,7 +17,7 @@ import { isClosed, systemCode, TidelogError } from '../../base/errors.ts'
 import { canWait } from '../../base/faults.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
 import { isReplica, needsNoReplica, type PartitionId, type Segment } from '../../chain/segment.ts'
-import type { ReplicaChecks } from '../../chain/store.ts'
+import type { ReplicaChecks } from '../../chain/storage.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import { sealOf } from '../../log/compaction/round.ts'
 import { segmentIdOfPath } from '../../log/disk/paths.ts'
@@ -77,7 +77,7 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
 
   constructor(deps: IntegrityDeps) {
     this.#deps = deps
-    this.#lifetime = new ServiceLifetime(deps.store.io.clock)
+    this.#lifetime = new ServiceLifetime(deps.logManager.io.clock)
     this.#verifier = new ReplicaVerifier(deps, this.#lifetime)
     this.#scrubber = new DiskScrubber(deps, this.#lifetime, this.#verifier, {
       has: id => this.#cases.has(id),
@@ -85,7 +85,7 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
       suspect: id => this.#open(id),
     })
     deps.replicas.checks = this
-    deps.store.descriptors.onUnreadable = path => this.#open(segmentIdOfPath(path))
+    deps.logManager.descriptors.onUnreadable = path => this.#open(segmentIdOfPath(path))
   }
 
   get figures(): IntegrityFigures {
@@ -235,7 +235,7 @@ export class ReplicaIntegrity implements ReplicaChecks, RepairService {
   }
 
   async #attempt(found: Case): Promise<void> {
-    const { clock } = this.#deps.store.io
+    const { clock } = this.#deps.logManager.io
     const beganMs = clock.monotonicMs()
     let waitMs = 0
     try {

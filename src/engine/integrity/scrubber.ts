@@ -44,9 +44,9 @@ export class DiskScrubber {
 
   /** Scrubs the disk repeatedly. Rejects with `CLOSED` when the node stops. */
   async run(): Promise<void> {
-    const { scrub, store } = this.#deps
+    const { scrub, logManager } = this.#deps
     if (scrub === undefined || scrub.bytesPerSecond === 0) return
-    const { clock } = store.io
+    const { clock } = logManager.io
     await this.#lifetime.sleep(Math.min(firstPassMs, scrub.intervalMs))
     for (;;) {
       const nextMs = clock.monotonicMs() + scrub.intervalMs
@@ -58,11 +58,11 @@ export class DiskScrubber {
   }
 
   async #pass(settings: ScrubSettings): Promise<void> {
-    const { replicas, store } = this.#deps
+    const { replicas, logManager } = this.#deps
     const ids = replicas.all().flatMap(({ id, hasFile }) => (hasFile ? [id] : []))
     // Start at a varying position, so that a node that restarts before it finishes a pass does not always check the
     // same replicas.
-    const first = Math.floor(store.io.clock.nowMs()) % ids.length
+    const first = Math.floor(logManager.io.clock.nowMs()) % ids.length
     for (let i = 0; i < ids.length; i++) {
       await this.#scrub(ids[(first + i) % ids.length] as SegmentId, settings)
       await this.#pace(bytesPerReplica, settings)

@@ -209,8 +209,8 @@ export class PartitionAppends {
     })
     this.#state.traffic.recordsIn += recordCount
     this.#state.traffic.bytesIn += bytes
-    this.#state.log.store.appended.records += recordCount
-    this.#state.log.store.appended.bytes += bytes
+    this.#state.log.logManager.appended.records += recordCount
+    this.#state.log.logManager.appended.bytes += bytes
     if (acks !== 0) return
     // With acks=0 the append succeeds now and the request's memory is reused, so pin the bytes until they are written
     // to the log.

@@ -39,7 +39,8 @@ test('a limited number of decompressions run at once, and the others wait in ord
 
 test('a decompression that waits too long is dropped, and later ones still run', async () => {
   const { clock, begun, pass, end } = start()
-  const [first] = [pass('a'), pass('b')]
+  const first = pass('a')
+  pass('b')
   const late = pass('c')
   clock.advance(30)
   const later = pass('d')
@@ -88,7 +89,8 @@ test('closing the decompression limiter drops the waiting jobs and lets running 
 test('a decompression with its own deadline may wait beyond the default limits on time and bytes', async () => {
   const { clock, gate, pass, end } = start()
   const first = [pass('a', 50), pass('b', 50)]
-  const [patient, late] = [gate.pass(50, async () => 'c', 1000), gate.pass(50, async () => 'd', 200)]
+  const patient = gate.pass(50, async () => 'c', 1000)
+  const late = gate.pass(50, async () => 'd', 200)
   clock.advance(500)
   assert.equal(await late, null)
   await end('a')

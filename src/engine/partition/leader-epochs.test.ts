@@ -62,7 +62,9 @@ test('a failover counts as recent for the length of one lease; a planned leader 
   const isRecent = (...rows: (readonly [leader: number, write: number, createdAtMs: number, SealReason])[]) => {
     const segments = rows.map(([leaderEpoch, writeEpoch, createdAtMs, sealReason]) => ({
       leaderEpoch: leaderEpoch as LeaderEpoch,
-      ...{ writeEpoch, createdAtMs, sealReason },
+      writeEpoch,
+      createdAtMs,
+      sealReason,
     }))
     return hasRecentTakeover(segments, 10_000, 1_000)
   }

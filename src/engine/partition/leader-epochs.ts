@@ -54,7 +54,8 @@ export function hasRecentTakeover(
   windowMs: number,
 ): boolean {
   for (let at = chain.length - 1; at >= 0; at--) {
-    const [previous, segment] = [chain[at - 1], chain[at]!]
+    const previous = chain[at - 1]
+    const segment = chain[at]!
     if (Math.abs(nowMs - segment.createdAtMs) >= windowMs) break
     if (segment.leaderEpoch === (previous?.leaderEpoch ?? 0)) continue
     if (previous?.writeEpoch !== segment.writeEpoch - 1 || previous.sealReason.endsWith('recovery')) return true

@@ -177,7 +177,7 @@ it('a lookup by time finds the records of a segment that was loaded before the m
     bytes: 0,
     maxTimestamp: -1,
   } as const
-  const { descriptors } = partition.log.store
+  const { descriptors } = partition.log.logManager
   const unread = SegmentReplica.flushed({ record, path: logPath.slice(0, -'.log'.length), descriptors, seal: null })
   Object.assign(partition.log.replicas, [unread, Object.assign(next!, { createdAtMs: 0 })])
   assert.equal((await partition.findByTime(timestampMs))?.offset, 0)

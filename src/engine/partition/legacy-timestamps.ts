@@ -84,7 +84,7 @@ export class LegacySegmentTimestamps {
     const next = segment.end === null ? null : this.#log.replicaAt(segment.end)
     // The time is unknown if this node lacks the next segment, or found it on disk before its metadata listed it.
     const isKnown = next !== null && next.base === segment.end && next.createdAtMs > 0
-    return isKnown ? next.createdAtMs : this.#log.store.io.clock.nowMs()
+    return isKnown ? next.createdAtMs : this.#log.logManager.io.clock.nowMs()
   }
 
   /** Scans the whole segment for its records' true timestamps. Concurrent callers share one scan. */

@@ -6,7 +6,8 @@ import { ManualClock } from '../../io/testing/clock.ts'
 import { Turns, turnItemsMax } from '../../io/turns.ts'
 
 test('lookups by time in a partition with many segments yield to other requests', async t => {
-  const [segments, lookups] = [201, 20]
+  const segments = 201
+  const lookups = 20
   const clock = new ManualClock()
   const storage = await TestStorage.open(clock, brokerConfigs({}))
   const partition = (await storage.add('tides', 1, { 'tidelog.segment.records': '1' })).partitions[0]!

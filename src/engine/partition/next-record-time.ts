@@ -14,7 +14,7 @@ import {
   saturated,
   transactionalBit,
 } from '../../wire/record-batch.ts'
-import type { PartitionStore } from '../api/storage.ts'
+import type { PartitionApi } from '../api/storage.ts'
 
 /** The value that `nextRecordTime` returns if the next record has not been written yet. */
 export const noNextRecord = Number.POSITIVE_INFINITY
@@ -25,7 +25,7 @@ export const noNextRecord = Number.POSITIVE_INFINITY
  */
 const skippedMax = 64
 
-export type Readable = Pick<PartitionStore, 'read' | 'highWatermark' | 'isReady' | 'mayHaveAborted' | 'abortedIn'>
+export type Readable = Pick<PartitionApi, 'read' | 'highWatermark' | 'isReady' | 'mayHaveAborted' | 'abortedIn'>
 
 /** Returns the base timestamp of the next record's batch; null if that cannot be read or has no timestamp. */
 export async function nextRecordTime(partition: Readable, offset: Offset): Promise<number | null> {

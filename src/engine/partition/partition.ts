@@ -22,7 +22,7 @@ import type {
   EpochEnd,
   FoundRecord,
   OpenTransaction,
-  PartitionStore,
+  PartitionApi,
   ReadOutcome,
   ReadRequest,
   SegmentFacts,
@@ -42,7 +42,7 @@ import { SegmentRoller } from './rolls.ts'
 import { type Leadership, type PartitionDeps, PartitionState } from './state.ts'
 import { markerBatch, PartitionTransactions } from './transactions.ts'
 
-export class Partition implements PartitionStore {
+export class Partition implements PartitionApi {
   readonly topicId: PartitionId['topicId']
   readonly index: number
   readonly #state: PartitionState
@@ -138,7 +138,7 @@ export class Partition implements PartitionStore {
     return this.#state.record?.assignment ?? []
   }
 
-  get move(): PartitionStore['move'] {
+  get move(): PartitionApi['move'] {
     const record = this.#state.record
     return record === null ? null : moveOf(record)
   }
@@ -376,7 +376,7 @@ export class Partition implements PartitionStore {
     await this.#retention.dropPassed()
   }
 
-  deleteRecords(before: Offset): ReturnType<PartitionStore['deleteRecords']> {
+  deleteRecords(before: Offset): ReturnType<PartitionApi['deleteRecords']> {
     return this.#retention.deleteRecords(before, this.#rolls)
   }
 }

@@ -76,7 +76,7 @@ export class PartitionReads {
   async #readRemote(request: ReadRequest, own: ReadFailure | 'no replica'): Promise<ReadOutcome> {
     const { error, records, ...more } = await readRemote(this.#state, request, own)
     if (request.isLookup !== true) this.#state.traffic.bytesOut += records.length
-    this.#state.log.store.reads.remoteBytes += records.length
+    this.#state.log.logManager.reads.remoteBytes += records.length
     return { ...this.#outcome(this.#state.isClosed ? 'UNKNOWN_TOPIC_OR_PARTITION' : error, records), ...more }
   }
 
@@ -137,7 +137,7 @@ export class PartitionReads {
   }
 
   #finishLocalRead(request: ReadRequest, { error, records, release }: SegmentRead, isFromMemory: boolean): ReadOutcome {
-    const { reads } = this.#state.log.store
+    const { reads } = this.#state.log.logManager
     const bytes = records.length
     if (request.isLookup !== true) this.#state.traffic.bytesOut += bytes
     if (isFromMemory) {

@@ -28,7 +28,7 @@ for (const isTiered of [false, true]) {
     if (isTiered) await all.until('all are uploaded', () => all.chain().slice(0, -1).every(isUploaded))
 
     for (const id of [1, 2, 3]) {
-      const { descriptors } = all.partition(id).log.store
+      const { descriptors } = all.partition(id).log.logManager
       for (const replica of sealed(id)) {
         const { body } = await SealFile.open(replica.sealPath, descriptors)
         await writeSealFile(all.cluster.node(id).disk, replica.sealPath, { ...body, ...unknown }, [])

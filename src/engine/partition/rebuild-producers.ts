@@ -9,12 +9,12 @@ import { flattenRope, ropeOf } from '../../base/rope.ts'
 import { asksForProducers } from '../../chain/queries.ts'
 import { isGivenUp, isUploaded } from '../../chain/segment.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
-import { noteBatch, type ProducerState, type ProducerTable, tableOf } from '../../log/producers/producers.ts'
+import { byProducerId, noteBatch, type ProducerState, type ProducerStates } from '../../log/producers/producers.ts'
 import { endOf } from '../../log/segments/scan.ts'
 import type { Node } from '../../node/node.ts'
 import { transactionPart } from '../../wire/control-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import type { PartitionStore } from '../api/storage.ts'
+import type { PartitionApi } from '../api/storage.ts'
 import type { Tiering } from '../tiering/tiering.ts'
 
 export interface RebuildDeps {
@@ -32,7 +32,7 @@ const retryMs = 200
  */
 export async function rebuildProducers(
   { clock, node, tiering }: RebuildDeps,
-  partition: PartitionStore | undefined,
+  partition: PartitionApi | undefined,
   segment: SegmentId,
 ): Promise<readonly ProducerState[] | null> {
   const chain = (partition && node.metadata.partition(partition)?.chain) ?? []
@@ -41,13 +41,13 @@ export async function rebuildProducers(
   if (partition === undefined || end === null) return null
   const known = upTo.findLast(one => isGivenUp(one) || (tiering !== null && isUploaded(one)))
   const isInStore = tiering !== null && known !== undefined && !isGivenUp(known)
-  const table = tableOf(isInStore ? await tiering.producersAtEnd(partition, known.id) : [])
+  const states = byProducerId(isInStore ? await tiering.producersAtEnd(partition, known.id) : [])
   for (let from = known?.end ?? (0 as Offset); ; ) {
     from = Math.max(from, partition.logStartOffset) as Offset
-    if (from >= end) return [...table.values()]
+    if (from >= end) return [...states.values()]
     if (node.chain === null || !asksForProducers(node.chain, partition)) return null
     const { error, records, release } = await partition.read({ from, to: end, bytesMax: readBytesMax, minOne: true })
-    const next = noteBatches(table, flattenRope(records), clock.nowMs())
+    const next = noteBatches(states, flattenRope(records), clock.nowMs())
     release?.()
     if (error === 'CORRUPT_MESSAGE') throw new TidelogError('CORRUPT', `no replica has offset ${from}`)
     from = next ?? from
@@ -57,13 +57,13 @@ export async function rebuildProducers(
 }
 
 /** Applies the batches to `table`. Returns the offset after the last batch, or null if there is none. */
-function noteBatches(table: ProducerTable, batches: Buffer, nowMs: number): Offset | null {
+function noteBatches(states: ProducerStates, batches: Buffer, nowMs: number): Offset | null {
   let end: Offset | null = null
   for (let at = 0; at < batches.length; ) {
     const header = readBatchHeader(batches, at)
     end = endOf(header)
     const part = transactionPart(header, ropeOf(batches.subarray(at, at + header.bytes)))
-    noteBatch(table, header, header.baseOffset, end, nowMs, part)
+    noteBatch(states, header, header.baseOffset, end, nowMs, part)
     at += header.bytes
   }
   return end

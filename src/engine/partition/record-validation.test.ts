@@ -91,7 +91,10 @@ for (const [from, to] of [
   test(`a batch with codec ${from} is stored with ${to}, and keeps its records and header fields`, async () => {
     const before = batchOf(three, {
       ...(from === 'none' ? {} : packedAs(from)),
-      ...{ producerId: 7, producerEpoch: 3, baseSequence: 11, maxTimestamp: now },
+      producerId: 7,
+      producerEpoch: 3,
+      baseSequence: 11,
+      maxTimestamp: now,
     })
     const frozen = Buffer.from(flattenRope(before.bytes))
     const type = to === 'none' ? 'uncompressed' : to

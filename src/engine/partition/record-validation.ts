@@ -9,7 +9,7 @@
  */
 import { TidelogError } from '../../base/errors.ts'
 import { crc32cOfRope, peekRope, type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
-import { recordBytesMax } from '../../config/topic-config-table.ts'
+import { recordBytesMax } from '../../config/topic-config-list.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import { type Codec, type Compute, codecs, decompressedBytesMax, isUnreadableHere } from '../../io/compute.ts'
 import { ProtocolError } from '../../wire/protocol-error.ts'

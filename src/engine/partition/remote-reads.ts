@@ -5,7 +5,7 @@
  * every source that may have them has responded. Otherwise the result is KAFKA_STORAGE_ERROR, which readers retry.
  */
 import { emptyRope } from '../../base/rope.ts'
-import { isInJournal, type PartitionId, type Segment, segmentAt } from '../../chain/segment.ts'
+import { isInDisklessJournal, type PartitionId, type Segment, segmentAt } from '../../chain/segment.ts'
 import { isLost } from '../../cluster/chain-changes.ts'
 import type { Node } from '../../node/node.ts'
 import { otherReplicas } from '../api/segment-place.ts'
@@ -44,7 +44,7 @@ export async function readRemote(
   const isGone = misses.has('corrupt') || isLost(segment, node.metadata)
   // The records of a corrupt cache copy are still in the diskless journal, and become readable once that journal is
   // taken over.
-  const isDue = isInJournal(segment)
+  const isDue = isInDisklessJournal(segment)
   if (misses.has('unavailable') || !isGone || isDue) return failed('KAFKA_STORAGE_ERROR')
   // Check that the metadata is current: the other nodes may have responded from newer metadata, in which the records
   // have moved.

@@ -12,7 +12,7 @@ import { type RetainedSegment, type RetentionRules, retainedFrom } from '../../l
 import type { SegmentReplica } from '../../log/segments/segment-replica.ts'
 import type { RetentionEvent } from '../api/events.ts'
 import { type DueSegment, mayBeHeld } from '../api/holds.ts'
-import type { PartitionStore } from '../api/storage.ts'
+import type { PartitionApi } from '../api/storage.ts'
 import type { LegacySegmentTimestamps } from './legacy-timestamps.ts'
 import type { SegmentRoller } from './rolls.ts'
 import type { PartitionState } from './state.ts'
@@ -48,7 +48,7 @@ export class PartitionRetention {
     }
   }
 
-  async deleteRecords(before: Offset, rolls: SegmentRoller): ReturnType<PartitionStore['deleteRecords']> {
+  async deleteRecords(before: Offset, rolls: SegmentRoller): ReturnType<PartitionApi['deleteRecords']> {
     const state = this.#state
     const offset = before === -1 ? state.highWatermark : before
     if (offset > state.highWatermark) return { error: 'OFFSET_OUT_OF_RANGE', logStartOffset: state.logStartOffset }

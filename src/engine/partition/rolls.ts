@@ -59,7 +59,7 @@ export class SegmentRoller {
   #isDueFor(open: SegmentReplica, batch: Batch): boolean {
     if (open.isEmpty) return false
     const records = open.nextOffset - open.base
-    const { memory } = this.#state.log.store.descriptors
+    const { memory } = this.#state.log.logManager.descriptors
     return (
       records + batch.header.lastOffsetDelta > segmentOffsetsMax ||
       open.abortedCount >= (memory.hasTooManyAborted ? crowdedAbortedMax : segmentAbortedMax) ||
@@ -128,7 +128,7 @@ export class SegmentRoller {
   rollToErase(open: SegmentReplica, openedBeforeMs: number): void {
     const { logStartOffset, last, log } = this.#state
     const isDue = open.base < logStartOffset && last !== null && last.createdAtMs <= openedBeforeMs
-    const { room, spaceMonitor, settings } = log.store
+    const { room, spaceMonitor, settings } = log.logManager
     // A roll writes the segment's file, so require enough free space that this cannot fill the disk.
     const hasSpace = (spaceMonitor.space?.freeBytes ?? 0) >= open.unflushedBytes + settings.journal.fileBytes
     if (isDue && hasSpace && !room.isFull && !open.isEmpty && !open.progress.suspect) this.#roll(open, 'age')

@@ -107,7 +107,7 @@ export async function findByTime(lookup: TimeLookup, timestampMs: number): Promi
 }
 
 /**
- * Implements `PartitionStore.offsetNearTime`. A segment that is not on this disk, or whose index is unreliable, gets an
+ * Implements `PartitionApi.offsetNearTime`. A segment that is not on this disk, or whose index is unreliable, gets an
  * exact timestamp search instead.
  */
 export async function findNearTime(

@@ -15,12 +15,12 @@ import { parsePartitionKey } from '../../objects/keys.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import type { PartitionStore } from '../api/storage.ts'
+import type { PartitionApi } from '../api/storage.ts'
 import { MemoryStore } from '../tiering/testing/tiering.ts'
 
 /** The topic's only partition, once all these nodes have heard of it: that of its leader at any time. */
 async function whenEverywhere(cluster: EngineCluster, nodes: readonly number[]) {
-  const at = (id: number) => cluster.node(id).engine.topicByName('t')?.partitions[0] as PartitionStore
+  const at = (id: number) => cluster.node(id).engine.topicByName('t')?.partitions[0] as PartitionApi
   await cluster.until('the topic everywhere', () => nodes.every(id => at(id) !== undefined))
   const leader = () => Math.max(at(1).leader, 1)
   return { leader, partition: () => at(leader()) }

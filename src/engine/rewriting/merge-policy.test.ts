@@ -17,7 +17,8 @@ const rulesOf = (configs: Record<string, string> = {}) =>
 
 /** The `i`th segment of a steady writer, with ten offsets. */
 function sealed(i: number, facts: Partial<Segment> = {}): Segment {
-  const [base, end] = [i * 10, i * 10 + 10]
+  const base = i * 10
+  const end = i * 10 + 10
   const times = { createdAtMs: i * rollMs, maxTimestamp: (i + 1) * rollMs }
   const archive = [{ object: 'p1-1-1', base, end }]
   const kind = { state: 'sealed', sealReason: 'age', journal: 1, leaderEpoch: 0 }
@@ -76,7 +77,8 @@ function steadyWriter(days: number, retentionMs: number) {
       run !== null;
       run = nextMerge(partitionOf(segments), rules)
     ) {
-      const [{ base, createdAtMs }, last] = [run[0]!, run.at(-1)!]
+      const { base, createdAtMs } = run[0]!
+      const last = run.at(-1)!
       const bytes = run.reduce((sum, one) => sum + one.bytes, 0)
       segments.splice(segments.indexOf(run[0]!), run.length, { ...last, base, createdAtMs, bytes, sealReason: 'merge' })
       seen.merges++

@@ -138,7 +138,8 @@ class MergeCandidate {
     const segment = this.#chain[at]!
     const { bytes, maxTimestamp, leaderEpoch, end, base } = segment
     const endedMs = (this.#chain[at + 1] ?? segment).createdAtMs
-    const [oldestMs, newestMs] = [Math.min(this.#oldestMs, maxTimestamp), Math.max(this.#newestMs, maxTimestamp)]
+    const oldestMs = Math.min(this.#oldestMs, maxTimestamp)
+    const newestMs = Math.max(this.#newestMs, maxTimestamp)
     const holders = this.#holders?.filter(nodeId => segment.complete?.includes(nodeId) ?? true) ?? null
     const fits =
       holders?.length !== 0 &&

@@ -15,7 +15,7 @@ import { WorkSliceCounter } from '../../io/steps.ts'
 import { emptyBatchesOf } from '../../log/compaction/empty-batches.ts'
 import { SegmentDeleted } from '../../log/compaction/round.ts'
 import { isOfObject } from '../../objects/directory.ts'
-import type { PartitionStore, Topic } from '../api/storage.ts'
+import type { PartitionApi, Topic } from '../api/storage.ts'
 import { isTopicUnchanged, proposeOrNull, type TieringTask } from '../tiering/deps.ts'
 import { DamagedRuns } from './damaged-runs.ts'
 import { type Expired, expiredInStore } from './expired.ts'
@@ -29,7 +29,7 @@ const damagedAgainMs = 3_600_000
 
 interface Due {
   readonly topic: Topic
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
 }
 
 export class SegmentMerger implements TieringTask {
@@ -39,7 +39,7 @@ export class SegmentMerger implements TieringTask {
    * Partition metadata objects for which no merge can become due under these topic settings, however much time passes.
    */
   readonly #settled = new WeakMap<Partition, TopicSettings>()
-  readonly #postponed = new WeakMap<PartitionStore, number>()
+  readonly #postponed = new WeakMap<PartitionApi, number>()
   readonly #damaged: DamagedRuns
   #isStoreAway = false
 
@@ -129,4 +129,4 @@ export class SegmentMerger implements TieringTask {
  * Whether this node leads the partition and has its producer state. A new leader requests that state by the id of the
  * newest sealed segment, so the segment must not be replaced until then.
  */
-const knowsProducers = (partition: PartitionStore) => partition.isReady && partition.lastStableOffset !== null
+const knowsProducers = (partition: PartitionApi) => partition.isReady && partition.lastStableOffset !== null

@@ -7,7 +7,7 @@ import { sleep } from '../../io/clock.ts'
 import { ManualClock } from '../../io/testing/clock.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { BrokerEvent } from '../api/events.ts'
-import type { PartitionStore, Topic } from '../api/storage.ts'
+import type { PartitionApi, Topic } from '../api/storage.ts'
 import { type ClusterView, viewCluster, viewCurrentCluster } from '../health/cluster-view.ts'
 
 export class OperatedCluster implements AsyncDisposable {
@@ -40,8 +40,8 @@ export class OperatedCluster implements AsyncDisposable {
     return this.cluster.node(at).engine.topicByName(name) as Topic
   }
 
-  partition(name: string, at?: number): PartitionStore {
-    return this.topic(name, at).partitions[0] as PartitionStore
+  partition(name: string, at?: number): PartitionApi {
+    return this.topic(name, at).partitions[0] as PartitionApi
   }
 
   view(at = this.any.engine.nodeId as number): ClusterView {

@@ -8,7 +8,7 @@ import { parsePartitionKey } from '../../objects/keys.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { buildBatch } from '../../wire/build-batch.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
-import type { PartitionStore } from '../api/storage.ts'
+import type { PartitionApi } from '../api/storage.ts'
 import { MemoryStore } from './testing/tiering.ts'
 import { SegmentUploader } from './uploader.ts'
 
@@ -27,7 +27,7 @@ async function start(store: MemoryStore, isTiered = 'true', nodes = 3) {
   const made = await cluster.node(1).engine.createTopic({ name: 't', partitions: 1, replicationFactor: 3, configs })
   assert.ok(made.error === 'NONE')
   const id = { topicId: made.topic.id, index: 0 }
-  const partitionAt = (node: number) => cluster.node(node).engine.topicById(id.topicId)?.partitions[0] as PartitionStore
+  const partitionAt = (node: number) => cluster.node(node).engine.topicById(id.topicId)?.partitions[0] as PartitionApi
   const all = Array.from({ length: nodes }, (_, i) => i + 1)
   const leader = () => all.find(node => !cluster.silent.has(node) && partitionAt(node)?.isReady) ?? 0
   return {
@@ -48,7 +48,7 @@ async function start(store: MemoryStore, isTiered = 'true', nodes = 3) {
   }
 }
 
-async function readAll(partition: PartitionStore): Promise<string[]> {
+async function readAll(partition: PartitionApi): Promise<string[]> {
   const values: string[] = []
   for (let next = 0; next < partition.highWatermark; ) {
     const { error, records, release } = await partition.read({ from: next as Offset, bytesMax: 1, minOne: true })
@@ -209,7 +209,7 @@ describe('tiered storage in a cluster', () => {
     const made = await engine.createTopic({ name: 't', partitions: 1, replicationFactor: 2, configs, assignments })
     assert.ok(made.error === 'NONE')
     const { id: topicId, partitions } = made.topic
-    const partition = partitions[0] as PartitionStore
+    const partition = partitions[0] as PartitionApi
     await cluster.until('it is led there', () => partition.isReady)
     // More than the cache has: what is read comes from the file.
     for (let i = 0; i < 20; i++) {

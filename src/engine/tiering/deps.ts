@@ -11,7 +11,7 @@ import type { Compute } from '../../io/compute.ts'
 import type { ServiceLifetime } from '../../io/lifetime.ts'
 import type { ObjectStore } from '../../io/object-store.ts'
 import type { Random } from '../../io/random.ts'
-import type { LogStore } from '../../log/log-store.ts'
+import type { LogManager } from '../../log/log-manager.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
 import type { ClusterId, ObjectName } from '../../objects/keys.ts'
@@ -46,7 +46,7 @@ export interface TieringDeps {
   readonly propose: (command: Command) => Promise<Outcome>
   readonly replicas: LocalReplicas
   readonly compute: Pick<Compute, 'fileSum' | 'compress' | 'decompress'>
-  readonly logs: LogStore
+  readonly logs: LogManager
   readonly topics: () => readonly Topic[]
   /** Access to the replicas on other nodes. Returns null if there are no other nodes. */
   readonly others: () => RemoteReplicas | null

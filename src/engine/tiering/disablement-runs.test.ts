@@ -33,7 +33,11 @@ async function start(configs: Readonly<Record<string, string>>) {
   const partition = made.topic.partitions[0] ?? assert.fail('it has a partition')
   const isOfTopic = (key: string) => parsePartitionKey(key)?.partition.topicId === id
   return {
-    ...{ cluster, engine, disk, id, partition },
+    cluster,
+    engine,
+    disk,
+    id,
+    partition,
     /** Of all records that can be read. */
     async offsets() {
       const found: number[] = []

@@ -92,7 +92,7 @@ export class TieringDisablement implements TieringTask {
     if (replica?.isFlushed !== true) return false
     try {
       // Check that the file still exists, because a deleted file stays readable while it is open.
-      const names = await log.store.io.disk.list(log.folder)
+      const names = await log.logManager.io.disk.list(log.folder)
       if (!names.some(name => replica.logPath.endsWith(`/${name}`))) return false
       const { bytes, checksum } = await sumOfFile(replica, log, compute, () => lifetime.check())
       return bytes === segment.bytes && (!hasChecksum(segment) || checksum === segment.checksum)

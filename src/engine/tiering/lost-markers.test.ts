@@ -116,7 +116,11 @@ async function restored(
   return { warnings, aborted: found.map(all => all.map(one => [one.producerId, one.firstOffset])) }
 }
 
-const [aborted, committed, goesOn, forgotten, endsLater] = [1, 2, 3, 4, 5]
+const aborted = 1
+const committed = 2
+const goesOn = 3
+const forgotten = 4
+const endsLater = 5
 
 for (const count of [1, 3]) {
   test(`a restore that lacks ${count} segments of markers commits only what the coordinators committed`, async () => {
@@ -152,7 +156,8 @@ for (const count of [1, 3]) {
   })
 }
 
-const [again, raised] = [{ coordinatorEpoch: 1 }, { producerEpoch: 1, transactionVersion: 2 }]
+const again = { coordinatorEpoch: 1 }
+const raised = { producerEpoch: 1, transactionVersion: 2 }
 const markersBehind: readonly (readonly [what: string, lost: Step, behind: Step])[] = [
   ['the next transaction was committed, without records there', marker(1, false), marker(1, true)],
   [

@@ -143,7 +143,8 @@ export class OwnershipCheck {
    */
   async #predatesRecovery(found: MetadataListing): Promise<boolean> {
     const { metadata } = this.#deps.node()
-    const [era, lost] = [metadata.era, disksLostInRecoveries(metadata)]
+    const era = metadata.era
+    const lost = disksLostInRecoveries(metadata)
     const newest = found.snapshots.at(-1)
     if (lost === 0 || newest?.era !== era || newestEra(found) > era) return false
     return disksLostInRecoveries(metadataOf(await readSnapshot(this.#deps, newest))) < lost

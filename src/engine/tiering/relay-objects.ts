@@ -8,7 +8,7 @@ import { crc32cOfRope, type Rope } from '../../base/rope.ts'
 import { hasRacks } from '../../cluster/metadata.ts'
 import { isStoreError, pagesOf } from '../../io/object-store.ts'
 import { spreadKey } from '../../objects/keys.ts'
-import type { RelayStore } from '../api/services.ts'
+import type { RelayApi } from '../api/services.ts'
 import type { TieringDeps, TieringTask } from './deps.ts'
 
 const ageMs = 60_000
@@ -18,7 +18,7 @@ const ageMs = 60_000
  */
 const idleCheckMs = 3_600_000
 
-export class RelayObjects implements RelayStore, TieringTask {
+export class RelayObjects implements RelayApi, TieringTask {
   readonly name = 'the deletion of relay objects'
   readonly #deps: TieringDeps
   readonly #folder: string
@@ -36,7 +36,7 @@ export class RelayObjects implements RelayStore, TieringTask {
     this.#folder = spreadKey(deps.clusterId, 'z/')
   }
 
-  get limits(): RelayStore['limits'] {
+  get limits(): RelayApi['limits'] {
     const { ackMs, journalObjectBytes, relayObjectBytesMin } = this.#deps.settings
     return {
       intervalMs: ackMs,

@@ -10,11 +10,11 @@ import { forEachConcurrently } from '../../base/concurrently.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { canWait } from '../../base/faults.ts'
 import { invariant } from '../../base/invariant.ts'
-import { isInJournal, type PartitionId, type Segment } from '../../chain/segment.ts'
+import { isInDisklessJournal, type PartitionId, type Segment } from '../../chain/segment.ts'
 import { continuing } from '../../log/producers/transaction-scan.ts'
 import { noneKnown, type SegmentTransactions } from '../../log/producers/transactions.ts'
+import { hasBody } from '../../objects/diskless/shared-object.ts'
 import { byPartition, isNeeded, type ReferencedRange, segmentToRead } from '../../objects/inventory.ts'
-import { hasBody } from '../../objects/journal/shared-object.ts'
 import { partitionObjectKey, partitionRef } from '../../objects/keys.ts'
 import { orNull } from '../../objects/lost.ts'
 import { rangeOf } from '../../objects/object-format.ts'
@@ -60,7 +60,7 @@ export async function reuploadObjects(
     let count = 0
     for (const one of ranges) {
       const segment = segmentToRead(deps.node().metadata, one)
-      if (segment?.state !== 'sealed' || isInJournal(segment)) continue
+      if (segment?.state !== 'sealed' || isInDisklessJournal(segment)) continue
       if (!deps.isOpen()) throw notOpen()
       const hasReplica = !isNeeded(deps.node().metadata, one)
       if ((hasReplica && (await repair(one))) || (await copy(deps, replacements, one, segment))) count++

@@ -14,7 +14,7 @@ import type { Offset, Position } from '../../base/ids.ts'
 import { type Rope, ropeOf, sliceRope } from '../../base/rope.ts'
 import type { PartitionId, Segment } from '../../chain/segment.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
-import { toProducers } from '../../log/producers/producer-table.ts'
+import { toProducers } from '../../log/producers/producer-schema.ts'
 import type { ProducerState } from '../../log/producers/producers.ts'
 import { openAmong, type SegmentTransactions } from '../../log/producers/transactions.ts'
 import { batchesFrom } from '../../log/reading/batch-lookup.ts'
@@ -202,7 +202,9 @@ export class SegmentObjectBuilder {
   /** Adds batches to the object, and yields to the event loop if there are very many. */
   async #add(batches: Buffer): Promise<void> {
     const seenAtMs = this.#seenAtMs
-    let [from, count, countAll] = [0, 0, 0]
+    let from = 0
+    let count = 0
+    let countAll = 0
     for (let at = 0; at < batches.length; ) {
       at += readBatchHeader(batches, at).bytes
       countAll++

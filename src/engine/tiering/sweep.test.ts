@@ -160,7 +160,8 @@ describe('the cleanup of orphaned objects', () => {
 
   it('only counts them in its first pass, and later deletes old orphans and nothing else', async () => {
     const c = new Swept()
-    const [orphan, foreign] = [c.key('p1-1-7', 0), `${c.key('p1-1-7', 0)}.txt`]
+    const orphan = c.key('p1-1-7', 0)
+    const foreign = `${c.key('p1-1-7', 0)}.txt`
     const another = orphan.replace(clusterId, 'd'.repeat(32))
     await c.put(orphan, foreign, another)
     await c.round()

@@ -27,7 +27,8 @@ const known = new WeakMap<Partition, TieredBytes>()
 export function tieredBytesOf(record: Partition): TieredBytes {
   const before = known.get(record)
   if (before !== undefined) return before
-  let [storedBytes, waitingBytes] = [0, 0]
+  let storedBytes = 0
+  let waitingBytes = 0
   let waitingSinceMs: number | null = null
   for (const segment of record.chain) {
     const { end, base, bytes, state, createdAtMs } = segment

@@ -23,7 +23,8 @@ describe('encoding JSON as Avro', () => {
   it('produces the same bytes as avsc', () => {
     const schema = record({ type: 'map', values: { type: 'array', items: ['null', 'string', 'int', 'boolean'] } })
     const item = fc.oneof(fc.constant(null), fc.string({ unit: 'grapheme' }), fc.integer(), fc.boolean())
-    const [library, { root }] = [avsc.Type.forSchema(schema as avsc.Schema), parsed(schema)]
+    const library = avsc.Type.forSchema(schema as avsc.Schema)
+    const { root } = parsed(schema)
     fc.assert(
       fc.property(fc.dictionary(fc.stringMatching(/^k\w*$/), fc.array(item)), a =>
         assert.deepEqual(encodeAvro(root, JSON.stringify({ a })), library.toBuffer({ a })),

@@ -78,7 +78,8 @@ export function unscaledOf(value: unknown, scale: number): bigint | undefined {
   const [, whole, fraction = '', exponent = '0'] =
     /^(-?\d{1,1000})(?:\.(\d{1,1000}))?(?:e([+-]?\d{1,3}))?$/i.exec(digitsOf(value)) ?? []
   if (whole === undefined || !(Math.abs(scale) <= 1000)) return undefined
-  const [digits, shift] = [BigInt(whole + fraction), scale + Number(exponent) - fraction.length]
+  const digits = BigInt(whole + fraction)
+  const shift = scale + Number(exponent) - fraction.length
   const unit = 10n ** BigInt(Math.abs(shift))
   return shift >= 0 ? digits * unit : digits % unit === 0n ? digits / unit : undefined
 }

@@ -131,7 +131,9 @@ const isPart = (byte = 0) => byte > space && byte !== comma && (byte | 0x20) !==
 function shortNumberAt(cursor: Cursor, allowsFraction: boolean): number | null {
   const { bytes } = cursor
   const first = cursor.at + Number(bytes[cursor.at] === minus)
-  let [at, digits, scale] = [first, 0, 0]
+  let at = first
+  let digits = 0
+  let scale = 0
   for (; isPart(bytes[at]); at++) {
     const digit = bytes[at]! - zero
     if (bytes[at] === point && allowsFraction && scale === 0 && at > first) scale = 1

@@ -38,7 +38,8 @@ function forgetOwners(table: TestTable): void {
 describe('the Iceberg column of a schema field', () => {
   it('stays the same when a Protobuf field keeps its name but gets another number', async () => {
     const table = new TestTable()
-    const [first, second] = [message(table, 'id email city'), message(table, 'id name email city')]
+    const first = message(table, 'id email city')
+    const second = message(table, 'id name email city')
     await expect(table, [first, second, first], 'id email city', 'id name email city', 'id email city')
   })
 
@@ -80,7 +81,9 @@ describe('the Iceberg column of a schema field', () => {
     it(`is not renamed with the field if another ${format} type uses the same column`, async () => {
       for (const isBefore of [true, false]) {
         const table = new TestTable()
-        const [first, other, second] = [of(table, 'id amount'), of(table, 'id amount', 'B'), of(table, renamed)]
+        const first = of(table, 'id amount')
+        const other = of(table, 'id amount', 'B')
+        const second = of(table, renamed)
         if (isBefore) await expect(table, [first, other, second], 'id amount', 'id amount', 'id total')
         else await expect(table, [first, second, other], 'id total=amount', 'id total', 'id amount')
       }
@@ -100,7 +103,8 @@ describe('the Iceberg column of a schema field', () => {
 
   it('keeps a rename made by release 0.7.0, but is not renamed again while its record type is unknown', async () => {
     const table = new TestTable()
-    const [first, second] = [record(table, 'a'), record(table, 'b<a')]
+    const first = record(table, 'a')
+    const second = record(table, 'b<a')
     await table.commit(first, second)
     forgetOwners(table)
     await expect(table, [first, record(table, 'a', 'B'), record(table, 'c<b')], 'b=a', 'b', 'b=a', 'a', 'c')

@@ -95,7 +95,8 @@ describe('an Iceberg table of Avro records', () => {
       next: ['null', recordOf('Link', { to: ['null', 'Link'] })],
     })
     const same = { flag: true, maybe: 0.5, state: 'PAID', tags: { a: [-0, Infinity], b: [] }, day: -1, next: null }
-    const [price, huge] = [Buffer.of(0xff, 0x9c), Buffer.of(15)]
+    const price = Buffer.of(0xff, 0x9c)
+    const huge = Buffer.of(15)
     const others = { either: 'x', clock: 1, at: -2, local: 3, exact: -1, times: [1001], empty: {}, nothing: null }
     await table.commit(row({ ...same, ...others, price, huge, next: { to: { to: null } } }))
     assert.equal(
@@ -369,7 +370,8 @@ describe('a field whose value does not fit its Iceberg column', () => {
   /** Each row's values and error. A row with an error must keep its bytes. */
   async function outcomes(table: TestTable, ...values: Buffer[]) {
     await table.commit(...values)
-    const [rows, present] = [await table.rows(), await table.present()]
+    const rows = await table.rows()
+    const present = await table.present()
     return rows.map(({ _kafka: { error, value_bytes } }, at) => {
       if (error !== null) assert.deepEqual(value_bytes, [...values[at]!])
       return [present[at], String(error).replace('schema 1: ', '')]
@@ -378,7 +380,8 @@ describe('a field whose value does not fit its Iceberg column', () => {
 
   it('becomes null, and the other fields of the JSON record are kept', async () => {
     const table = new TestTable()
-    const [n, s] = [{ type: 'integer' }, { type: 'string' }]
+    const n = { type: 'integer' }
+    const s = { type: 'string' }
     const more = { list: { type: 'array', items: object({ n }) }, map: { type: 'object', additionalProperties: n } }
     const framed = table.register('JSON', object({ n, s, ...more }))
     const members = [
@@ -485,11 +488,10 @@ describe('the Iceberg columns that were introduced after release 0.7.0', () => {
 
   it('do not change the types of existing columns after an upgrade', async () => {
     const table = new TestTable()
-    const [at, n] = ['1970-01-01T00:00:01Z', { scale: 1, value: Buffer.of(5) }]
-    const [first, later] = [
-      { at: zoned, n: numeric, all: arrayOf(zoned) },
-      { at2: zoned, n2: numeric.name },
-    ]
+    const at = '1970-01-01T00:00:01Z'
+    const n = { scale: 1, value: Buffer.of(5) }
+    const first = { at: zoned, n: numeric, all: arrayOf(zoned) }
+    const later = { at2: zoned, n2: numeric.name }
     // Release 0.7.0 gave these fields the columns of their plain types.
     const plain = { at: 'string', n: { ...numeric, name: 'Plain' }, all: arrayOf('string') }
     await table.commit(table.avro(plain)({ at, n, all: [at] }))

@@ -84,8 +84,15 @@ const serving = <A extends Api>(api: A, serve: Serve<A>) => [api as Api, serve a
 export const sourceAddress = { host: 'source', port: 9092 }
 const pollMs = 100
 const noJobs = {
-  ...{ ready: 0, delayed: 0, blocked: 0, dead: 0, expired: 0, oldestAgeMs: 0 },
-  ...{ deadLettersWaiting: 0, deadLetterProblem: null, badDelayHeaders: 0 },
+  ready: 0,
+  delayed: 0,
+  blocked: 0,
+  dead: 0,
+  expired: 0,
+  oldestAgeMs: 0,
+  deadLettersWaiting: 0,
+  deadLetterProblem: null,
+  badDelayHeaders: 0,
 }
 
 export class ModelSource {
@@ -164,7 +171,9 @@ export class ModelSource {
       topics: [...this.topics]
         .filter(([name]) => topics?.some(one => one.name === name) ?? true)
         .map(([name, { id: topicId, partitions }]) => ({
-          ...{ errorCode: 0, name, topicId },
+          errorCode: 0,
+          name,
+          topicId,
           partitions: partitions.map(({ leaderEpoch }, partitionIndex) => {
             const leaderId = this.offline.has(name) ? -1 : 1
             return { errorCode: 0, partitionIndex, leaderId, leaderEpoch, replicaNodes: [1], isrNodes: [1] }
@@ -244,7 +253,8 @@ export class ModelSource {
     })),
     serving(apis.describeShareGroupOffsets, ({ groups }) => ({
       groups: groups.map(({ groupId }) => ({
-        ...{ groupId, errorCode: 0 },
+        groupId,
+        errorCode: 0,
         topics: Object.entries(this.groups.get(groupId)?.offsets ?? {}).map(([topicName, offsets]) => ({
           topicName,
           topicId: this.topics.get(topicName)?.id as TopicId,

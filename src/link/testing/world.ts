@@ -47,7 +47,16 @@ export async function world(set: Record<string, string> = {}, more: EngineCluste
   const waits: string[] = []
   const waiting = { clock, timeoutMs: 3000, onWait: (why: string) => void waits.push(why) }
   return {
-    ...{ node, source, reports, copier, topic, target, waiting, waits, until, member },
+    node,
+    source,
+    reports,
+    copier,
+    topic,
+    target,
+    waiting,
+    waits,
+    until,
+    member,
     /** Copies until the topic has all of `log`, and kills the copier. */
     async copy(log: SourceLog, name = 't') {
       const one = copier()

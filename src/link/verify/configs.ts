@@ -1,6 +1,6 @@
 /** Compares the configs that are in effect for topics and share groups, whether they are set or inherited. */
 import { resourceTypes } from '../../broker/admin/config-resources.ts'
-import { topicDefinition } from '../../config/configs.ts'
+import { topicDefinition } from '../../config/config-definitions.ts'
 import { isLocalConfig } from '../../config/topic-link.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { slices } from '../linked-topics.ts'
@@ -40,7 +40,8 @@ export async function compareConfigs(
   for (const some of slices(names, namesAtOnce)) {
     const [atSource, atTarget] = await Promise.all([describe(source, kind, some), describe(target, kind, some)])
     for (const resource of some) {
-      const [a, b] = [atSource(resource), atTarget(resource)]
+      const a = atSource(resource)
+      const b = atTarget(resource)
       const subject = kind === 'topic' ? resource : `group ${resource}`
       if (typeof a === 'string' || typeof b === 'string') {
         findings.push({ kind: 'unknown', text: `${subject}: ${typeof a === 'string' ? a : b}` })
@@ -54,7 +55,8 @@ export async function compareConfigs(
           : new Map([...ownIn(a), ...ofShares].map(({ name, value }) => [name, value]))
       for (const { name } of ownIn(b)) if (!expected.has(name)) expected.set(name, a.get(name)?.value ?? 'not set')
       for (const name of new Set([...expected.keys(), ...(kind === 'topic' ? essential : [])].filter(isCompared))) {
-        const [value, found = 'not set'] = [expected.get(name), b.get(name)?.value]
+        const value = expected.get(name)
+        const found = b.get(name)?.value ?? 'not set'
         if (value === undefined)
           findings.push({
             kind: 'unknown',

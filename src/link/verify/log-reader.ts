@@ -90,7 +90,8 @@ export class LogReader {
     const batch = this.#entries.pop() as Entry
     const { header, bytes } = batch
     try {
-      const [codec, stored] = [codecOfBatch(header), bytes.subarray(batchHeaderBytes)]
+      const codec = codecOfBatch(header)
+      const stored = bytes.subarray(batchHeaderBytes)
       if (codec === null) throw new Error('its codec is unknown')
       const plain = codec === 'none' ? stored : this.#reading.codecs.decompress(codec, stored, decodedBytesMax)
       for (const record of readRecords(header, ropeOf(plain)).reverse())

@@ -38,7 +38,9 @@ const afterEpoch = 16
 const keyOverheadBytes = 100
 const clockSkewMs = 60_000
 /** In place of the offset of a key's latest record. */
-const [absent, deleted, rewritten] = [-1, -2, Number.POSITIVE_INFINITY]
+const absent = -1
+const deleted = -2
+const rewritten = Number.POSITIVE_INFINITY
 const tailRounds = 3
 
 export class RecordComparison {
@@ -137,7 +139,8 @@ export class RecordComparison {
     const [a, b] = await Promise.all([this.#latestIn(source), this.#latestIn(copy)])
     for (let i = 0; i < this.#keys.size; i++) {
       const [has, lacks] = (a.offsets[i] as number) > (b.offsets[i] as number) ? [a, b] : [b, a]
-      const [offset, other] = [has.offsets[i] as number, lacks.offsets[i] as number]
+      const offset = has.offsets[i] as number
+      const other = lacks.offsets[i] as number
       if (offset < 0 || offset === other || offset === rewritten) continue
       if (other === absent && (await this.#isExpired(lacks.log, offset, has.times[i] as number))) continue
       return `the key of offset ${offset} has that value in ${has.log.name}, and ${other < 0 ? 'none' : `the value of offset ${other}`} in ${lacks.log.name}`
@@ -149,7 +152,8 @@ export class RecordComparison {
 
   /** The latest committed record of each key. */
   async #latestIn(log: Log) {
-    const [offsets, times] = [new Float64Array(this.#keys.size).fill(absent), new Float64Array(this.#keys.size)]
+    const offsets = new Float64Array(this.#keys.size).fill(absent)
+    const times = new Float64Array(this.#keys.size)
     const reader = log.reader.again(0)
     // Records that arrive during the pass can make compaction remove earlier ones, so it goes on to the new end.
     for (let round = 0; round < tailRounds; round++) {
@@ -175,7 +179,8 @@ const hasPolicy = ({ configs }: Log, policy: string) =>
 
 async function hasBytes(log: Log, bytes: number): Promise<boolean> {
   const reader = log.reader.again(Math.max(log.reader.stable, log.reader.to))
-  let [left, counted] = [bytes, -1]
+  let left = bytes
+  let counted = -1
   for (let entry = await reader.peek(); entry !== undefined && left > 0; entry = await reader.peek()) {
     if (entry.header.baseOffset > counted) left -= entry.header.bytes
     counted = entry.header.baseOffset
@@ -186,7 +191,8 @@ async function hasBytes(log: Log, bytes: number): Promise<boolean> {
 }
 
 function isSameRecord(a: Entry, b: Entry): boolean {
-  const [x, y] = [a.record as KafkaRecord, b.record]
+  const x = a.record as KafkaRecord
+  const y = b.record
   return (
     y !== null &&
     a.isMarker === b.isMarker &&

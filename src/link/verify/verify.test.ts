@@ -20,7 +20,8 @@ function transactionsOf({ batches, start, end }: SourceLog) {
   for (const batch of batches.filter(one => one[16] === 2)) {
     const header = readBatchHeader(batch)
     const { producerId, baseOffset, attributes } = header
-    const [marker, firstOffset = baseOffset] = [readMarker(header, ropeOf(batch)), open.get(producerId)]
+    const marker = readMarker(header, ropeOf(batch))
+    const firstOffset = open.get(producerId) ?? baseOffset
     if (marker?.isCommit === false) aborted.push({ producerId, firstOffset, lastOffset: baseOffset })
     if (marker !== null) open.delete(producerId)
     else if (attributes & transactionalBit) open.set(producerId, firstOffset)
@@ -81,7 +82,12 @@ async function scene(policy = 'delete') {
     log.batches = log.batches.filter(one => !baseOffsets.includes(readBatchHeader(one).baseOffset))
   }
   return {
-    ...{ ...w, log, configs, offsets, faults, remove },
+    ...w,
+    log,
+    configs,
+    offsets,
+    faults,
+    remove,
     replace(baseOffset: number, records: RecordDraft[], options: BatchOptions = {}) {
       log.batches = log.batches.map(one =>
         readBatchHeader(one).baseOffset === baseOffset ? batch(records, { baseOffset, ...options }) : one,
@@ -107,8 +113,15 @@ async function scene(policy = 'delete') {
       const findings: string[] = []
       const source = new RemoteCluster({ name: 'the source', bootstrap: [sourceAddress], connect, clock: w.node.time })
       const verification = new Verification({
-        ...{ ...w.waiting, source, target: w.target, codecs, ignoredConfigs: [], onBytes() {} },
-        ...{ hasTopic: () => true, hasGroup: () => true, ...more },
+        ...w.waiting,
+        source,
+        target: w.target,
+        codecs,
+        ignoredConfigs: [],
+        onBytes() {},
+        hasTopic: () => true,
+        hasGroup: () => true,
+        ...more,
         onFinding: ({ kind, text }) => void findings.push(`${kind} ${text}`),
       })
       await verification.run()

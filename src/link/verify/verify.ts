@@ -91,7 +91,8 @@ export class Verification {
     const { source, hasTopic, onFinding } = this.#options
     const names = [...new Set([...this.#source.topics.keys(), ...links.keys()])].filter(hasTopic).sort()
     return names.flatMap(topic => {
-      const [original, link] = [this.#source.topics.get(topic), links.get(topic)]
+      const original = this.#source.topics.get(topic)
+      const link = links.get(topic)
       const report = (kind: Finding['kind'], text: string) => {
         onFinding({ kind, text: `${topic}: ${text}` })
         return []
@@ -108,7 +109,8 @@ export class Verification {
       if (original.errorCode !== 0) return report('unknown', `the source does not describe it: ${errorText(original)}`)
       const isPromoted = link.state === 'promoted'
       if (link.state !== 'linked' && !isPromoted) return report('unknown', 'it is being promoted')
-      const [there, here] = [original.partitions.length, link.partitions.length]
+      const there = original.partitions.length
+      const here = link.partitions.length
       if (there !== here) report('different', `the partition count is ${there} in the source, and ${here} here`)
       const common = link.partitions.filter(({ partition }) => partition < there)
       this.counts.set(topic, { partitions: common.length, equal: 0, compacted: 0, expired: 0, isLonger: false })
@@ -128,7 +130,8 @@ export class Verification {
     const untilMs = clock.monotonicMs() + timeoutMs
     for (let open = partitions; ; ) {
       // The copy first, so that it is ahead only if the source has lost records.
-      const [copies, sources] = [await this.#target.bounds(open), await this.#source.bounds(open)]
+      const copies = await this.#target.bounds(open)
+      const sources = await this.#source.bounds(open)
       for (const [i, one] of open.entries()) {
         Object.assign(one, { copy: copies[i], source: sources[i] })
         if (typeof one.goal === 'string') one.goal = one.source
@@ -158,10 +161,8 @@ export class Verification {
     if (typeof goal === 'string' || typeof copy === 'string') return
     const end = promotedAt === null ? Math.min(goal.end, copy.end) : goal.end
     const newFrom = Math.min(goal.stable, end)
-    const [atSource, atCopy] = [
-      new LogReader(this.#source, one, { ...goal, end }, this.#options),
-      new LogReader(this.#target, one, { ...copy, end: promotedAt ?? end }, this.#options),
-    ]
+    const atSource = new LogReader(this.#source, one, { ...goal, end }, this.#options)
+    const atCopy = new LogReader(this.#target, one, { ...copy, end: promotedAt ?? end }, this.#options)
     const comparison = new RecordComparison({
       source: { name: 'the source', reader: atSource, configs: ofSource, newFrom },
       copy: { name: 'the copy', reader: atCopy, configs: ofCopy, newFrom: Math.min(newFrom, promotedAt ?? end) },

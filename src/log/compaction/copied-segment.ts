@@ -16,7 +16,7 @@ export class CopiedSegment {
 
   constructor(log: PartitionLog, segment: NewSegment, indexIntervalBytes: number) {
     this.segment = segment
-    this.#file = new NewSegmentFile(log.store, log.folder, segment)
+    this.#file = new NewSegmentFile(log.logManager, log.folder, segment)
     this.#sum = new SegmentChecksummer({ ...segment, checksum: 0 })
     this.#index = new SegmentIndex(segment.base, indexIntervalBytes)
   }

@@ -104,7 +104,7 @@ export async function feed(
     const isScan = memory.isForScans && !(memory.fitsCache && pace.slack() < 1)
     const fill = (from: DiskFile) =>
       isScan && from.scan !== undefined ? from.scan(pages, position) : from.read(target, position)
-    const count = await pace.read(target.length, () => log.store.descriptors.use(path, 'read', fill))
+    const count = await pace.read(target.length, () => log.logManager.descriptors.use(path, 'read', fill))
     if (count < target.length) throw new TidelogError('CORRUPT', `${path} is too short`)
     return target
   }

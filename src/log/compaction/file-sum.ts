@@ -15,7 +15,7 @@ export async function sumOfFile(
   compute: Pick<Compute, 'fileSum' | 'sharedPages'>,
   /** Called before each piece. Throws if the work has been cancelled. */
   check = () => {},
-  pace = new CompactionPace(log.store),
+  pace = new CompactionPace(log.logManager),
 ): Promise<{ readonly bytes: number; readonly checksum: number }> {
   const work = compute.fileSum()
   let sum = { bytes: 0, checksum: 0 }

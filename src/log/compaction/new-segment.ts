@@ -5,7 +5,7 @@
 import type { LeaderEpoch, Offset, SegmentId } from '../../base/ids.ts'
 import { segmentPath } from '../disk/paths.ts'
 import { replaceFile, syncFolder } from '../disk/whole-file.ts'
-import type { LogStore } from '../log-store.ts'
+import type { LogManager } from '../log-manager.ts'
 import { CompactionPace } from './pace.ts'
 
 export interface NewSegment {
@@ -16,7 +16,7 @@ export interface NewSegment {
 }
 
 export class NewSegmentFile {
-  readonly #store: LogStore
+  readonly #logManager: LogManager
   readonly #folder: string
   readonly #path: string
   readonly #pace: CompactionPace
@@ -24,9 +24,9 @@ export class NewSegmentFile {
   /** The write in progress. Writes run in order while the caller continues, and at most one more chunk waits. */
   #writing: Promise<void> = Promise.resolve()
 
-  constructor(store: LogStore, folder: string, segment: NewSegment, pace = new CompactionPace(store)) {
+  constructor(logManager: LogManager, folder: string, segment: NewSegment, pace = new CompactionPace(logManager)) {
     this.#pace = pace
-    this.#store = store
+    this.#logManager = logManager
     this.#folder = folder
     this.#path = segmentPath(folder, segment)
   }
@@ -44,7 +44,7 @@ export class NewSegmentFile {
     for (let from = 0; from < bytes.length; ) {
       const piece = bytes.subarray(from, pace.hasRecentWrites ? from + pace.pieceBytes : bytes.length)
       await pace.write(piece.length, () =>
-        this.#store.descriptors.writeSynced(`${this.#path}.log.tmp`, [piece], this.#bytes),
+        this.#logManager.descriptors.writeSynced(`${this.#path}.log.tmp`, [piece], this.#bytes),
       )
       from += piece.length
       this.#bytes += piece.length
@@ -54,9 +54,9 @@ export class NewSegmentFile {
   /** Both files are durable under their final names when this resolves. */
   async finish(seal: Uint8Array): Promise<void> {
     await this.#writing
-    const { disk } = this.#store.io
+    const { disk } = this.#logManager.io
     await replaceFile(disk, `${this.#path}.seal`, [Buffer.from(seal.buffer, seal.byteOffset, seal.byteLength)])
-    await this.#store.descriptors.forget(`${this.#path}.log.tmp`)
+    await this.#logManager.descriptors.forget(`${this.#path}.log.tmp`)
     await disk.rename(`${this.#path}.log.tmp`, `${this.#path}.log`)
     await syncFolder(disk, this.#folder)
   }

@@ -4,15 +4,15 @@ import { setMemoryLimit } from '../../base/memory-budget.ts'
 import { sleep } from '../../io/clock.ts'
 import { ManualClock } from '../../io/testing/clock.ts'
 import { backgroundIoOf, pieceBytes } from '../disk/background-throttle.ts'
-import type { LogStore } from '../log-store.ts'
+import type { LogManager } from '../log-manager.ts'
 import { CompactionPace } from './pace.ts'
 
 /** Writes ten pieces beside producers. Each is listed with its size in KiB and the pause before it. */
-async function write(slack: number, pieceMs: number, beside?: (store: LogStore) => Promise<void>) {
+async function write(slack: number, pieceMs: number, beside?: (logManager: LogManager) => Promise<void>) {
   const clock = new ManualClock()
   const stats = { groups: 0 }
-  const store = { io: { clock }, journal: { stats } } as unknown as LogStore
-  const pace = new CompactionPace(store, () => slack)
+  const logManager = { io: { clock }, journal: { stats } } as unknown as LogManager
+  const pace = new CompactionPace(logManager, () => slack)
   const pieces: { kib: number; pauseMs: number }[] = []
   const writing = async () => {
     while (pieces.length < 10) {
@@ -27,7 +27,7 @@ async function write(slack: number, pieceMs: number, beside?: (store: LogStore) 
       })
     }
   }
-  await Promise.all([writing(), beside?.(store), clock.run(10_000)])
+  await Promise.all([writing(), beside?.(logManager), clock.run(10_000)])
   return pieces.at(-1)
 }
 
@@ -50,11 +50,11 @@ test('compaction uses smaller writes with a memory limit than without one', asyn
 
 test('other background work waits for at most one write of a compaction that has fallen behind', async () => {
   const waitsMs: number[] = []
-  await write(0, 2, async store => {
-    const { clock } = store.io
+  await write(0, 2, async logManager => {
+    const { clock } = logManager.io
     for (let turn = 0; turn < 6; turn++) {
       const askedMs = clock.monotonicMs()
-      await backgroundIoOf(store).take(async () => void waitsMs.push(clock.monotonicMs() - askedMs))
+      await backgroundIoOf(logManager).take(async () => void waitsMs.push(clock.monotonicMs() - askedMs))
     }
   })
   assert.deepEqual(waitsMs, [0, 2, 0, 4, 0, 8])

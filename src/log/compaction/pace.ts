@@ -12,7 +12,7 @@ import {
   restPerLightWork,
   restPerWork,
 } from '../disk/background-throttle.ts'
-import type { LogStore } from '../log-store.ts'
+import type { LogManager } from '../log-manager.ts'
 
 /** Without slack, a piece is doubled this often, to 2 MiB. A cloud volume then spends most of its time on transfers. */
 const doublingsMax = 3
@@ -35,9 +35,9 @@ export class CompactionPace {
   /** The doublings that the speed of recent pieces allows. A read from the page cache says nothing about a write. */
   readonly #doublings = { read: 0, write: 0 }
 
-  constructor(store: LogStore, slack = () => 1) {
-    this.#clock = store.io.clock
-    this.#queue = backgroundIoOf(store)
+  constructor(logManager: LogManager, slack = () => 1) {
+    this.#clock = logManager.io.clock
+    this.#queue = backgroundIoOf(logManager)
     this.slack = slack
   }
 

@@ -69,7 +69,8 @@ function segmentsOf(batches: readonly WholeBatch[], size: number): { file: Seale
   for (let from = 0; from < batches.length; from += size) {
     const some = batches.slice(from, from + size)
     const bytes = Buffer.concat(some.map(batch => batch.bytes))
-    const [base, end] = [some[0]!.header.baseOffset, endOf(some.at(-1)!.header)]
+    const base = some[0]!.header.baseOffset
+    const end = endOf(some.at(-1)!.header)
     files.push({ file: { path: `${base}`, base, end, leaderEpoch: epoch, bytes: bytes.length }, bytes })
   }
   return files

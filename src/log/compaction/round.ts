@@ -112,7 +112,7 @@ async function withKeyMap<T>(
   secondPass: (making: CleanContext) => Promise<T>,
 ): Promise<T> {
   const { log, compute, producers, deleteRetentionMs, mapBytesMax, check } = deps
-  const { clock, random } = log.store.io
+  const { clock, random } = log.logManager.io
   const { segments, dirtyFrom, newest } = plan
   const dirty = segments.filter(({ end }) => end > dirtyFrom)
   const end = segments.at(-1)?.end as Offset
@@ -133,7 +133,15 @@ async function withKeyMap<T>(
   const secret = random.bytes(8)
   const keepsExpired = deps.isRetentionPaused === true || !mayDeleteByAge(clock)
   const work = compute.compaction<Inherited>({
-    ...{ records, mapBytesMax, secret, dirtyFrom, nowMs, deleteRetentionMs, aborted, abortedInDirty, producers },
+    records,
+    mapBytesMax,
+    secret,
+    dirtyFrom,
+    nowMs,
+    deleteRetentionMs,
+    aborted,
+    abortedInDirty,
+    producers,
     keepsExpired,
     newest: newest === null ? null : { base: newest.base, end: newest.end },
   })
@@ -299,11 +307,12 @@ async function makeOne(
   deps: RoundDeps,
 ): Promise<CompactedSegment | null> {
   const { log, indexIntervalBytes } = deps
-  const [first, last] = [group[0], group.at(-1)]
+  const first = group[0]
+  const last = group.at(-1)
   invariant(first !== undefined && last !== undefined, 'a group has a segment')
   const { base, leaderEpoch } = first
   const segment: NewSegment = { id: await deps.takeId(), base, end: last.end, leaderEpoch }
-  const file = new NewSegmentFile(log.store, log.folder, segment, deps.pace)
+  const file = new NewSegmentFile(log.logManager, log.folder, segment, deps.pace)
   try {
     const replicas = first.place === 'disk' ? group.map(one => replicaOf(log, one)) : null
     await making.work.startSegment({ ...segment, indexIntervalBytes })
@@ -335,7 +344,8 @@ async function makeOne(
  */
 async function inheritedBy(replicas: readonly SegmentReplica[], cleanedTo: Offset): Promise<Inherited> {
   const seals = await Promise.all(replicas.map(sealOf))
-  const [oldest, newest] = [seals[0], seals.at(-1)]
+  const oldest = seals[0]
+  const newest = seals.at(-1)
   return {
     producersAtBase: oldest?.producersAtBase ?? null,
     producers: newest?.producers ?? [],

@@ -109,7 +109,9 @@ export class CompactedSegmentBuilder {
   finish(inherited: Inherited): { seal: Uint8Array; bytes: number; maxTimestamp: number; checksum: number } {
     const { id: segmentId, base, end, leaderEpoch } = this.#segment
     this.#fillTo(end)
-    const [bytes, maxTimestamp, checksum] = [this.#bytes, this.#maxTimestamp, this.#checksum]
+    const bytes = this.#bytes
+    const maxTimestamp = this.#maxTimestamp
+    const checksum = this.#checksum
     const summary = {
       segmentId,
       base,

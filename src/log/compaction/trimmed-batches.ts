@@ -95,7 +95,8 @@ function emptied({ header: { attributes }, batch }: Batch): Buffer {
 /** The offsets and timestamps of records are relative to values in the header, so their bytes do not change. */
 async function shortened({ header, batch }: Batch, start: Offset, codecs: Codecs): Promise<Buffer> {
   let kept: Buffer | undefined
-  let [count, length] = [0, 0]
+  let count = 0
+  let length = 0
   const isDecoded = await visitRecords({ header, batch }, codecs, (offset, plain, from, to) => {
     if (offset < start) return
     kept ??= Buffer.alloc(plain.length - from)

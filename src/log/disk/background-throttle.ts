@@ -186,18 +186,19 @@ export class BackgroundIoQueue {
 }
 
 /**
- * What background I/O needs of the log store. The count of the journal's groups shows whether producers are writing.
+ * What background I/O needs of the log manager. The count of the journal's groups shows whether producers are writing.
  */
-export interface BackgroundIoStore {
+export interface BackgroundIoHost {
   readonly io: { readonly clock: Clock }
   readonly journal: { readonly stats: { readonly groups: number } }
 }
 
-const turns = new WeakMap<BackgroundIoStore, BackgroundIoQueue>()
+const turns = new WeakMap<BackgroundIoHost, BackgroundIoQueue>()
 
-/** Returns the one `BackgroundIoQueue` of this log store's disk. */
-export function backgroundIoOf(store: BackgroundIoStore): BackgroundIoQueue {
-  const known = turns.get(store) ?? new BackgroundIoQueue(store.io.clock, () => store.journal.stats.groups)
-  turns.set(store, known)
+/** Returns the one `BackgroundIoQueue` of this log manager's disk. */
+export function backgroundIoOf(logManager: BackgroundIoHost): BackgroundIoQueue {
+  const known =
+    turns.get(logManager) ?? new BackgroundIoQueue(logManager.io.clock, () => logManager.journal.stats.groups)
+  turns.set(logManager, known)
   return known
 }

@@ -10,7 +10,9 @@ import { DiskSpaceMonitor } from './disk-space-monitor.ts'
 const gib = 2 ** 30
 
 test('the disk space monitor reports a deleted data directory once, and ignores other errors', async () => {
-  const [disk, clock, gone] = [new MemoryDisk({ files: new FileSystem() }), new ManualClock(), [] as unknown[]]
+  const disk = new MemoryDisk({ files: new FileSystem() })
+  const clock = new ManualClock()
+  const gone = [] as unknown[]
   const codes = ['EIO', 'ENOENT', 'ENOENT']
   disk.space = () => Promise.reject(Object.assign(new Error(), { code: codes.shift() }))
   const onGone = (error: unknown) => void gone.push(systemCode(error))

@@ -5,7 +5,7 @@ import { Prng } from '../../base/prng.ts'
 import { defaultDiskThreads } from '../../io/disk.ts'
 import { MemoryDisk, type Operation } from '../../io/testing/disk.ts'
 import { rest, turn } from '../testing/journal.ts'
-import { Chain, openStore, storedAt, TestPartition, testBatch } from '../testing/log.ts'
+import { Chain, openLogManager, storedAt, TestPartition, testBatch } from '../testing/log.ts'
 import { DiskThreads, type ThreadUse } from './disk-threads.ts'
 
 describe('the thread pool for disk operations', () => {
@@ -43,16 +43,16 @@ describe('the thread pool for disk operations', () => {
         most.inFlight = Math.max(most.inFlight, slow.push({ operation, task }))
         most.flushes = Math.max(most.flushes, slow.filter(one => one.operation.kind !== 'read').length)
       }
-      const opened = await openStore(new MemoryDisk({ schedule, prng }), settings)
+      const opened = await openLogManager(new MemoryDisk({ schedule, prng }), settings)
       const partitions: TestPartition[] = []
       for (let index = 0; index < 20; index++)
         partitions.push(await TestPartition.recover(opened, new Chain(1 + 100 * index), { index }))
-      opened.store.endRecovery()
+      opened.logManager.endRecovery()
       const acknowledged = partitions.map(() => 0)
       for (let step = prng.between(400, 900); step > 0; step--) {
         const index = prng.between(0, partitions.length - 1)
         const partition = partitions[index] as TestPartition
-        if (opened.store.hasRoom(batch.bytes.length)) partition.append(batch, () => acknowledged[index]!++)
+        if (opened.logManager.hasRoom(batch.bytes.length)) partition.append(batch, () => acknowledged[index]!++)
         if (partition.open.cachedFrom > 0 && prng.chance(0.3))
           void partition.read({ from: 0 as Offset, bytesMax: 1000, minOne: true })
         slow.splice(prng.between(0, 2), 1)[0]?.task()
@@ -60,14 +60,14 @@ describe('the thread pool for disk operations', () => {
       }
       const disk = opened.disk.losePower({}).disk
       await rest()
-      const again = await openStore(disk)
+      const again = await openLogManager(disk)
       for (const [index, { chain }] of partitions.entries()) {
         const { batches, lost } = await (await TestPartition.recover(again, chain, { index })).readAll()
         assert.ok(batches.length >= (acknowledged[index] as number) && lost.length === 0, `seed ${seed}`)
         for (const [base, { bytes }] of batches.entries()) assert.ok(bytes.equals(storedAt(base, batch)))
       }
       assert.deepEqual([opened.failures, opened.disk.violations], [[], []])
-      await again.store.close()
+      await again.logManager.close()
     }
     assert.deepEqual(most, { inFlight: defaultDiskThreads - 1, flushes: defaultDiskThreads - 1 })
   })

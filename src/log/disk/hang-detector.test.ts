@@ -3,7 +3,8 @@ import { test } from 'node:test'
 import { HangDetector } from './hang-detector.ts'
 
 function setUp() {
-  const [timers, changes] = [[] as (() => void)[], [] as boolean[]]
+  const timers = [] as (() => void)[]
+  const changes = [] as boolean[]
   let nowMs = 0
   const setTimer = (_ms: number, task: () => void) => {
     timers.push(task)

@@ -38,7 +38,8 @@ function watchedFile(file: DiskFile, detector: HangDetector, run: Run, path: str
   const isJournal = isOfJournal(path)
   // Compaction, repairs and the filling of seal files write in synced pieces, under a temporary name.
   const syncedUse = path.endsWith('.tmp') ? 'other' : 'flush'
-  const [scan, readBatches] = [file.scan?.bind(file), file.readBatches?.bind(file)]
+  const scan = file.scan?.bind(file)
+  const readBatches = file.readBatches?.bind(file)
   return {
     read: (target, position) => run('other', () => detector.watch(file.read(target, position))),
     write: (chunks, position) => run('flush', () => detector.watch(file.write(chunks, position))),

@@ -8,20 +8,20 @@ import { array, int32, int64, message, string } from '../../wire/messages/schema
 import { onDisk } from '../../wire/on-disk.ts'
 import { loadWhole, saveWhole } from './whole-file.ts'
 
-const table = message({
+const schema = message({
   name: 'ExampleTable',
   ...onDisk,
   versions: [0, 1],
   body: { name: string, numbers: array(int64) },
 })
-const otherTable = message({ name: 'Other', ...onDisk, versions: [0, 0], body: { number: int32 } })
+const otherSchema = message({ name: 'Other', ...onDisk, versions: [0, 0], body: { number: int32 } })
 
 const old = { name: 'old', numbers: [1, 2, 3] }
 const young = { name: 'young', numbers: Array.from({ length: 200 }, (_, i) => i * 2 ** 40) }
 
 async function saved(value = old): Promise<MemoryDisk> {
   const disk = new MemoryDisk()
-  await saveWhole(disk, 'example', table, value)
+  await saveWhole(disk, 'example', schema, value)
   return disk
 }
 
@@ -30,8 +30,8 @@ const isError = (code: string) => (error: unknown) => error instanceof TidelogEr
 describe('a checksummed file that is saved atomically', () => {
   it('reads back as it was saved, and a missing file reads as null', async () => {
     const disk = await saved(young)
-    assert.deepEqual(await loadWhole(disk, 'example', table), young)
-    assert.equal(await loadWhole(disk, 'nothing', table), null)
+    assert.deepEqual(await loadWhole(disk, 'example', schema), young)
+    assert.equal(await loadWhole(disk, 'nothing', schema), null)
     assert.equal(disk.openPaths.length, 0)
   })
 
@@ -40,10 +40,10 @@ describe('a checksummed file that is saved atomically', () => {
     const { size } = disk.files.file('example')
     for (let bit = 0; bit < size * 8; bit++) {
       disk.files.flip('example', bit >> 3, 1 << (bit & 7))
-      await assert.rejects(loadWhole(disk, 'example', table), isError('CORRUPT'), `bit ${bit & 7} of byte ${bit >> 3}`)
+      await assert.rejects(loadWhole(disk, 'example', schema), isError('CORRUPT'), `bit ${bit & 7} of byte ${bit >> 3}`)
       disk.files.flip('example', bit >> 3, 1 << (bit & 7))
     }
-    assert.deepEqual(await loadWhole(disk, 'example', table), old)
+    assert.deepEqual(await loadWhole(disk, 'example', schema), old)
   })
 
   it('is rejected if it is truncated or extended', async () => {
@@ -51,20 +51,20 @@ describe('a checksummed file that is saved atomically', () => {
     const bytes = disk.files.peek('example')
     for (let length = 0; length < bytes.length; length++) {
       disk.files.poke('example', bytes.subarray(0, length))
-      await assert.rejects(loadWhole(disk, 'example', table), isError('CORRUPT'), `${length} bytes`)
+      await assert.rejects(loadWhole(disk, 'example', schema), isError('CORRUPT'), `${length} bytes`)
     }
     disk.files.poke('example', Buffer.concat([bytes, Buffer.from([0])]))
-    await assert.rejects(loadWhole(disk, 'example', table), isError('CORRUPT'))
+    await assert.rejects(loadWhole(disk, 'example', schema), isError('CORRUPT'))
   })
 
   it('is rejected if it is of another kind or has an unknown version', async () => {
     const disk = await saved()
-    await assert.rejects(loadWhole(disk, 'example', otherTable), isError('FORMAT'))
+    await assert.rejects(loadWhole(disk, 'example', otherSchema), isError('FORMAT'))
     const bytes = disk.files.peek('example')
     bytes.writeUInt16BE(2, 16)
     bytes.writeUInt32BE(crc32c(bytes.subarray(32), crc32c(bytes.subarray(0, 24))), 24)
     disk.files.poke('example', bytes)
-    await assert.rejects(loadWhole(disk, 'example', table), (error: Error) => /version 2/.test(error.message))
+    await assert.rejects(loadWhole(disk, 'example', schema), (error: Error) => /version 2/.test(error.message))
   })
 })
 
@@ -82,16 +82,16 @@ describe('replacing a file atomically', () => {
           })
         }
         const disk = new MemoryDisk({ files, schedule })
-        const done = saveWhole(disk, 'example', table, young).then(() => {
+        const done = saveWhole(disk, 'example', schema, young).then(() => {
           isOver = true
         })
         await Promise.race([crash.promise, done])
         const next = end === 'kill' ? disk.kill({}) : disk.losePower({}).disk
-        const found = await loadWhole(next, 'example', table)
+        const found = await loadWhole(next, 'example', schema)
         assert.ok(found?.name === 'young' || (found?.name === 'old' && !isOver), `${end} after operation ${last}`)
         assert.deepEqual(found, found?.name === 'old' ? old : young)
-        await saveWhole(next, 'example', table, old)
-        assert.deepEqual(await loadWhole(next, 'example', table), old, 'leftovers are in nobody’s way')
+        await saveWhole(next, 'example', schema, old)
+        assert.deepEqual(await loadWhole(next, 'example', schema), old, 'leftovers are in nobody’s way')
         assert.deepEqual(next.files.walk(), ['example'])
       }
     }
@@ -102,21 +102,21 @@ describe('replacing a file atomically', () => {
       const files = (await saved()).files
       const fault = ({ number }: Operation): Fault | null => (number === failing ? { error: 'ENOSPC' } : null)
       const disk = new MemoryDisk({ files, fault })
-      await saveWhole(disk, 'example', table, young).catch(() => {})
-      const found = await loadWhole(new MemoryDisk({ files }), 'example', table)
+      await saveWhole(disk, 'example', schema, young).catch(() => {})
+      const found = await loadWhole(new MemoryDisk({ files }), 'example', schema)
       assert.ok(found?.name === 'old' || found?.name === 'young')
       assert.deepEqual(files.walk(), ['example'], `operation ${failing}`)
       assert.equal(disk.openPaths.length, 0)
     }
     const full = new FileSystem({ capacityBytes: 200 })
-    await assert.rejects(saveWhole(new MemoryDisk({ files: full }), 'example', table, young), { code: 'ENOSPC' })
+    await assert.rejects(saveWhole(new MemoryDisk({ files: full }), 'example', schema, young), { code: 'ENOSPC' })
     assert.equal(full.usedBytes, 0)
   })
 
   it('reports DISK_FAILED if a sync fails', async () => {
     for (const kind of ['sync', 'syncDirectory']) {
       const fault = (operation: Operation): Fault | null => (operation.kind === kind ? { error: 'EIO' } : null)
-      await assert.rejects(saveWhole(new MemoryDisk({ fault }), 'example', table, old), isError('DISK_FAILED'))
+      await assert.rejects(saveWhole(new MemoryDisk({ fault }), 'example', schema, old), isError('DISK_FAILED'))
     }
   })
 })

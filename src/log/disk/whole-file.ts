@@ -20,13 +20,13 @@ const headerBytes = 32
  * Decodes a stored structure that is expected to be valid. If it is not, throws a `CORRUPT` error that names `what`.
  */
 export function decodeOrThrowCorrupt<M extends Message>(
-  table: M,
+  schema: M,
   bytes: Buffer,
   what: string,
-  version = table.versions[1],
+  version = schema.versions[1],
 ): Body<M> {
   try {
-    return decodeRecord(table, bytes, version)
+    return decodeRecord(schema, bytes, version)
   } catch (error) {
     if (error instanceof ProtocolError)
       throw new TidelogError('CORRUPT', `${what} cannot be read: ${error.message}`, error)
@@ -35,17 +35,22 @@ export function decodeOrThrowCorrupt<M extends Message>(
 }
 
 /** Writes `path` atomically: after a crash it has either the complete old or the complete new contents. */
-export async function saveWhole<M extends Message>(disk: Disk, path: string, table: M, value: Draft<M>): Promise<void> {
-  await replaceFile(disk, path, encodeWhole(table, value))
+export async function saveWhole<M extends Message>(
+  disk: Disk,
+  path: string,
+  schema: M,
+  value: Draft<M>,
+): Promise<void> {
+  await replaceFile(disk, path, encodeWhole(schema, value))
 }
 
 /** Encodes the header and body as they are stored in the file. */
-export function encodeWhole<M extends Message>(table: M, value: Draft<M>): Buffer[] {
-  const body = ropeFrom(encodeRecordPieces(table, value))
+export function encodeWhole<M extends Message>(schema: M, value: Draft<M>): Buffer[] {
+  const body = ropeFrom(encodeRecordPieces(schema, value))
   const header = Buffer.alloc(headerBytes)
   magic.copy(header, 0)
-  header.write(table.name.slice(0, 8), 8, 'latin1')
-  header.writeUInt16BE(table.versions[1], 16)
+  header.write(schema.name.slice(0, 8), 8, 'latin1')
+  header.writeUInt16BE(schema.versions[1], 16)
   header.writeUInt32BE(body.length, 20)
   header.writeUInt32BE(crc32cOfRope(body, 0, body.length, crc32c(header.subarray(0, 24))), 24)
   return [header, ...body.chunks]
@@ -55,12 +60,12 @@ export function encodeWhole<M extends Message>(table: M, value: Draft<M>): Buffe
 export async function loadWhole<M extends Message>(
   disk: Disk,
   path: string,
-  table: M,
+  schema: M,
   advice?: string,
 ): Promise<Body<M> | null> {
   const bytes = await readWholeFile(disk, path)
   try {
-    return bytes === null ? null : decodeWhole(bytes, path, table)
+    return bytes === null ? null : decodeWhole(bytes, path, schema)
   } catch (error) {
     if (advice === undefined || !(error instanceof TidelogError) || error.code !== 'CORRUPT') throw error
     throw new TidelogError('CORRUPT', `${error.message}; ${advice}`)
@@ -68,7 +73,7 @@ export async function loadWhole<M extends Message>(
 }
 
 /** Decodes the output of `encodeWhole`. `path` is used only in error messages. */
-export function decodeWhole<M extends Message>(bytes: Buffer, path: string, table: M): Body<M> {
+export function decodeWhole<M extends Message>(bytes: Buffer, path: string, schema: M): Body<M> {
   if (bytes.length < headerBytes || !bytes.subarray(0, 8).equals(magic)) {
     throw new TidelogError('CORRUPT', `${path} is not a file of tidelog`)
   }
@@ -80,12 +85,12 @@ export function decodeWhole<M extends Message>(bytes: Buffer, path: string, tabl
   if (body.length !== bytes.readUInt32BE(20) || sum !== bytes.readUInt32BE(24) || bytes.readUInt32BE(28) !== 0) {
     throw new TidelogError('CORRUPT', `${path} does not match its checksum`)
   }
-  if (kind !== table.name.slice(0, 8))
-    throw new TidelogError('FORMAT', `${path} is a file of kind ${kind}, not ${table.name}`)
-  if (version < table.versions[0] || version > table.versions[1] || !isFlexible(table, version)) {
+  if (kind !== schema.name.slice(0, 8))
+    throw new TidelogError('FORMAT', `${path} is a file of kind ${kind}, not ${schema.name}`)
+  if (version < schema.versions[0] || version > schema.versions[1] || !isFlexible(schema, version)) {
     throw new TidelogError('FORMAT', `${path} has version ${version}, which this program does not know`)
   }
-  return decodeOrThrowCorrupt(table, body, path, version)
+  return decodeOrThrowCorrupt(schema, body, path, version)
 }
 
 /**

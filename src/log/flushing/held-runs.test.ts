@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { Prng } from '../../base/prng.ts'
 import { MemoryDisk } from '../../io/testing/disk.ts'
-import type { LogStoreSettings } from '../log-store.ts'
+import type { LogManagerSettings } from '../log-manager.ts'
 import type { SegmentReplica } from '../segments/segment-replica.ts'
 import { rest } from '../testing/journal.ts'
 import { testBatch } from '../testing/log.ts'
@@ -18,7 +18,7 @@ describe('uncommitted large batches that bypass the journal', () => {
   /** One small batch, then large ones; nothing is known to be committed. */
   async function begun(
     disk = new MemoryDisk({}),
-    settings: Partial<LogStoreSettings> = {},
+    settings: Partial<LogManagerSettings> = {},
     batch = large,
   ): Promise<{ replicas: Copies; one: SegmentReplica }> {
     const replicas = await Copies.open(disk, { straight, ...settings })
@@ -37,7 +37,7 @@ describe('uncommitted large batches that bypass the journal', () => {
     const next = await Copies.open(replicas.disk.losePower({}).disk, { straight })
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1, 2, 3]])
     assert.deepEqual(next.copy(1).producers?.size, 1)
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('count as flushed once they are committed, without being written again', async () => {
@@ -49,7 +49,7 @@ describe('uncommitted large batches that bypass the journal', () => {
     assert.ok(replicas.disk.operations - before <= 2, 'the checkpoint, and a mark')
     const next = await Copies.open(replicas.disk.losePower({}).disk, { straight })
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1, 2, 3]])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('stay truncated after a crash, and the next flush removes them from the segment file', async () => {
@@ -65,7 +65,7 @@ describe('uncommitted large batches that bypass the journal', () => {
       assert.deepEqual([after.damage, await after.offsets(after.copy(1))], [[], [0, 1]])
       await after.flush()
       assert.ok(after.copy(1).isFlushed && has(after, 'first ', '.log') && !has(after, 'second ', '.log'))
-      await after.store.close()
+      await after.logManager.close()
     }
   })
 
@@ -75,7 +75,7 @@ describe('uncommitted large batches that bypass the journal', () => {
     await replicas.settled()
     const next = await Copies.open(replicas.disk.losePower({}).disk, { straight })
     assert.deepEqual([next.damage, next.copy(1).end, await next.offsets(next.copy(1))], [[], null, [0, 1]])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   /** A disk on which what lies under `folder` comes to a standstill, and goes on. */
@@ -107,7 +107,7 @@ describe('uncommitted large batches that bypass the journal', () => {
     goOn()
     await replicas.settled()
     const where = ['.log', '.journal'].filter(ending => has(replicas, 'first ', ending))
-    await replicas.store.close()
+    await replicas.logManager.close()
     assert.deepEqual([wasWritten, where], [false, ['.log']])
   })
 
@@ -127,7 +127,7 @@ describe('uncommitted large batches that bypass the journal', () => {
     goOn()
     const next = await replicas.restart()
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0]])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('are all still there after a crash that comes before their truncation is durable', async () => {
@@ -140,7 +140,7 @@ describe('uncommitted large batches that bypass the journal', () => {
     while (await replicas.log.flush.flushNext(1 << 20));
     const next = await Copies.open(replicas.disk.losePower({}).disk, { straight })
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1, 2, 3]])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('are reported as a hole if their segment file is missing or corrupt', async () => {
@@ -156,7 +156,7 @@ describe('uncommitted large batches that bypass the journal', () => {
       const next = await Copies.open(disk, { straight })
       assert.equal(next.damage.length, 1)
       assert.deepEqual(next.copy(1).holes, [{ from: spoil === 'remove' ? 1 : 3, to: 4 }])
-      await next.store.close()
+      await next.logManager.close()
     }
   })
 
@@ -176,16 +176,16 @@ describe('uncommitted large batches that bypass the journal', () => {
     assert.deepEqual(order, ['first', 'second', 'third'])
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1]])
     assert.deepEqual([next.copy(1).facts.fenceEpoch, next.copy(1).facts.sealedEnd], [9, 2])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('are found in the segment file after a graceful stop', async () => {
     const { replicas } = await begun()
-    await replicas.store.close()
+    await replicas.logManager.close()
     assert.ok(!has(replicas, 'first ', '.journal'))
     const next = await Copies.open(replicas.disk.kill({}), { straight })
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1, 2, 3]])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('survive a stop during their write', async () => {
@@ -194,12 +194,12 @@ describe('uncommitted large batches that bypass the journal', () => {
     still()
     replicas.append(one, large('fourth '))
     await rest()
-    const closing = replicas.store.close()
+    const closing = replicas.logManager.close()
     goOn()
     await closing
     const next = await Copies.open(disk.kill({}), { straight })
     assert.deepEqual([next.damage, await next.offsets(next.copy(1))], [[], [0, 1, 2, 3, 4]])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('are still readable after the bypass is turned off, and new batches go to the journal', async () => {
@@ -215,7 +215,7 @@ describe('uncommitted large batches that bypass the journal', () => {
     last.seal(last.copy(1))
     await last.flush()
     assert.ok(last.copy(1).isFlushed && has(last, 'fourth ', '.log'))
-    await last.store.close()
+    await last.logManager.close()
   })
 
   it('are not reported as lost if a crash interrupts their truncation after a checkpoint', async () => {
@@ -227,7 +227,7 @@ describe('uncommitted large batches that bypass the journal', () => {
         replicas.append(one, testBatch({ fill: 200 }))
         if (i % 10 === 9) await replicas.flush()
       }
-      const { flusher, files } = replicas.store
+      const { flusher, files } = replicas.logManager
       const { kick } = flusher
       delete (flusher as { kick?: unknown }).kick
       while (files.freeable() > 1) {
@@ -248,20 +248,20 @@ describe('uncommitted large batches that bypass the journal', () => {
       // The group that is under way has another copy only, and a power loss may leave all of it.
       replicas.cut(one, 201)
       replicas.seal(one)
-      await replicas.store.adoptReplicas()
+      await replicas.logManager.adoptReplicas()
       const next = await Copies.open(replicas.disk.losePower({}).disk, { straight })
       const { nextOffset, holes, facts } = next.copy(1)
       // As before the cut, or without what only the journal had.
       const expected = inCluster ? [204, null] : [201, 201]
       assert.deepEqual([next.damage, holes, nextOffset, facts.sealedEnd], [[], [], ...expected])
-      await next.store.close()
+      await next.logManager.close()
     }
   })
 
   it('stay truncated in a sealed segment, even if the journal entry of the truncation is corrupt', async () => {
     const { replicas, one } = await begun()
     replicas.committed = 2
-    const { file, position } = replicas.store.journal.end
+    const { file, position } = replicas.logManager.journal.end
     replicas.cut(one, 2)
     await replicas.settled()
     replicas.seal(one)
@@ -274,7 +274,7 @@ describe('uncommitted large batches that bypass the journal', () => {
     const next = await Copies.open(disk, { straight })
     assert.deepEqual([next.copy(1).nextOffset, next.copy(1).holes], [2, []])
     assert.deepEqual(await next.offsets(next.copy(1)), [0, 1])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('finish their write before a new replica of the same segment writes to the journal', async () => {
@@ -295,7 +295,7 @@ describe('uncommitted large batches that bypass the journal', () => {
     const next = await replicas.restart()
     assert.deepEqual([next.damage, next.copy(1).facts.fenceEpoch], [[], 9])
     assert.deepEqual(await next.offsets(next.copy(1)), [0])
-    await next.store.close()
+    await next.logManager.close()
   })
 
   it('are durably removed from the segment file after a truncation, despite power losses', async () => {
@@ -311,7 +311,7 @@ describe('uncommitted large batches that bypass the journal', () => {
       assert.ok(next.copy(1).isFlushed)
       const last = await Copies.open(next.disk.losePower({}).disk, { straight })
       assert.ok(has(last, 'first ', '.log') && !has(last, 'second ', '.log'), `seed ${seed}`)
-      await last.store.close()
+      await last.logManager.close()
     }
   })
 
@@ -324,6 +324,6 @@ describe('uncommitted large batches that bypass the journal', () => {
     const next = await Copies.open(replicas.disk.losePower({}).disk, { straight, cacheBytes: 500 }, 2)
     assert.ok(next.copy(1).isFlushed, 'the start did it')
     assert.ok(has(next, 'first ', '.log') && !has(next, 'second ', '.log'))
-    await next.store.close()
+    await next.logManager.close()
   })
 })

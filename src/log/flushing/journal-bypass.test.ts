@@ -7,7 +7,7 @@ import { Gate, rest, until } from '../testing/journal.ts'
 import {
   Chain,
   type NodeOptions,
-  smallStore,
+  smallManager,
   storedAt,
   type TestBatch,
   TestPartition,
@@ -19,7 +19,7 @@ const large = (text = 'large ') => testBatch({ fill: 400, text })
 const small = (text = 'small ') => testBatch({ fill: 10, text })
 
 /** Whether any file of the journal has these bytes. */
-const isInJournal = ({ disk }: TestPartition, text: string) =>
+const isInDisklessJournal = ({ disk }: TestPartition, text: string) =>
   disk.files.walk('journal').some(path => disk.files.peek(path).includes(text))
 
 const isInFile = ({ disk, open }: TestPartition, text: string) =>
@@ -45,7 +45,7 @@ describe('a write of large batches that may bypass the journal', () => {
     const t = await TestPartition.fresh(straight)
     const batch = large()
     await t.acknowledged(batch)
-    assert.ok(isInFile(t, 'large ') && !isInJournal(t, 'large '))
+    assert.ok(isInFile(t, 'large ') && !isInDisklessJournal(t, 'large '))
     await checkAll(await TestPartition.open(t.disk.losePower({}).disk, t.chain, straight), [batch])
   })
 
@@ -61,9 +61,9 @@ describe('a write of large batches that may bypass the journal', () => {
       settings: { straight: { bytesMin: 300, runBytesMax: 2000, waitingBytesMin: 900 } },
     })
     for (const text of ['1 ', '2 ', '3 ']) await t.acknowledged(large(text))
-    assert.ok(isInJournal(t, '3 ') && !isInFile(t, '3 '))
+    assert.ok(isInDisklessJournal(t, '3 ') && !isInFile(t, '3 '))
     await Promise.all(['4 ', '5 ', '6 '].map(text => t.acknowledged(large(text))))
-    assert.ok(isInFile(t, '6 ') && !isInJournal(t, '6 '))
+    assert.ok(isInFile(t, '6 ') && !isInDisklessJournal(t, '6 '))
   })
 
   it('is acknowledged and stored in order with the small batches around it', async () => {
@@ -83,7 +83,7 @@ describe('a write of large batches that may bypass the journal', () => {
     const t = await TestPartition.open(disk, new Chain(), straight)
     const batch = large()
     await t.acknowledged(batch)
-    assert.ok(isInJournal(t, 'large '))
+    assert.ok(isInDisklessJournal(t, 'large '))
     isFull = false
     await t.roll()
     await t.flush()
@@ -93,12 +93,12 @@ describe('a write of large batches that may bypass the journal', () => {
   })
 
   it('does not deadlock when an earlier batch waits for the flusher to free a journal file', async () => {
-    const { fileBytes } = smallStore.journal
-    const journal = { ...smallStore.journal, bytesMax: 4 * fileBytes }
+    const { fileBytes } = smallManager.journal
+    const journal = { ...smallManager.journal, bytesMax: 4 * fileBytes }
     const gate = new Gate()
     const settings = { journal, straight: { bytesMin: 300, runBytesMax: 1 << 20, waitingBytesMin: 0 } }
     const t = await TestPartition.fresh({ settings }, { schedule: gate.schedule })
-    const { files, journal: written } = t.store
+    const { files, journal: written } = t.logManager
     // The last file but the reserve has room for one more group.
     while (files.live.length < 3 || written.end.position + sectorBytes < fileBytes) await t.acknowledged(small())
     let acknowledged = 0
@@ -134,21 +134,21 @@ describe('a write of large batches that may bypass the journal', () => {
     t.append(large(), () => acknowledged++)
     await t.drop([open])
     await until(() => acknowledged === 2, 'the end of both writes')
-    assert.equal(t.store.cache.unflushedBytes, 0)
+    assert.equal(t.logManager.cache.unflushedBytes, 0)
     assert.deepEqual(t.disk.violations, [])
   })
 
   it('keeps its segment from being sealed at an earlier offset, and uses the journal after a seal', async () => {
     const t = await TestPartition.fresh(straight)
-    const { open, store } = t
+    const { open, logManager } = t
     await t.acknowledged(large('1 '))
     const committed = open.nextOffset
     const second = t.acknowledged(large('2 '))
-    assert.equal(store.straight.mayEnd(open, committed), false, 'on its way')
+    assert.equal(logManager.straight.mayEnd(open, committed), false, 'on its way')
     await second
-    assert.equal(store.straight.mayEnd(open, committed), false, 'in the file')
-    assert.equal(store.straight.mayEnd(open, open.nextOffset as Offset), true)
+    assert.equal(logManager.straight.mayEnd(open, committed), false, 'in the file')
+    assert.equal(logManager.straight.mayEnd(open, open.nextOffset as Offset), true)
     await t.acknowledged(large('third '))
-    assert.ok(isInJournal(t, 'third ') && !isInFile(t, 'third '))
+    assert.ok(isInDisklessJournal(t, 'third ') && !isInFile(t, 'third '))
   })
 })

@@ -23,8 +23,8 @@ import type { BatchInMemory, SegmentReplica } from '../segments/segment-replica.
 import type { SealFiller } from './seal-filler.ts'
 import { densePoints } from './seal-filler.ts'
 
-/** What a partition's files need of the log store. */
-export interface PartitionFilesStore {
+/** What a partition's files need of the log manager. */
+export interface PartitionFilesHost {
   readonly io: LogIo
   readonly settings: { readonly flush: { readonly runBytes: number } }
   readonly descriptors: FileDescriptorCache
@@ -33,7 +33,7 @@ export interface PartitionFilesStore {
 }
 
 export class PartitionFiles {
-  readonly #store: PartitionFilesStore
+  readonly #logManager: PartitionFilesHost
   readonly #folder: string
   #folderIsDurable = false
   /**
@@ -42,8 +42,8 @@ export class PartitionFiles {
    */
   readonly #busy = new Map<string, Promise<unknown>>()
 
-  constructor(store: PartitionFilesStore, folder: string) {
-    this.#store = store
+  constructor(logManager: PartitionFilesHost, folder: string) {
+    this.#logManager = logManager
     this.#folder = folder
   }
 
@@ -69,9 +69,9 @@ export class PartitionFiles {
     const release = lend(run.flatMap(batch => batch.cached.slabs))
     try {
       while (left.length > 0 && !replica.isDropped) {
-        const beganMs = this.#store.io.clock.monotonicMs()
+        const beganMs = this.#logManager.io.clock.monotonicMs()
         const bytes = pace === null || pace.isHurried ? left.length : Math.min(left.length, pieceBytes)
-        await this.#store.descriptors.writeSynced(replica.logPath, sliceRope(left, 0, bytes).chunks, position)
+        await this.#logManager.descriptors.writeSynced(replica.logPath, sliceRope(left, 0, bytes).chunks, position)
         left = sliceRope(left, bytes, left.length)
         position += bytes
         if (left.length > 0) await pace?.rest(beganMs)
@@ -87,7 +87,7 @@ export class PartitionFiles {
     await this.#make(replica)
     if (replica.mayHaveRest) await this.#cutRest(replica)
     // A scan that is longer than a flush is left to the background.
-    const isFilledLater = index.sparseTo > this.#store.settings.flush.runBytes
+    const isFilledLater = index.sparseTo > this.#logManager.settings.flush.runBytes
     const isFilledNow = !isFilledLater && index.sparseTo > index.intervalBytes
     const points = isFilledNow ? await this.#filled(replica, index) : index.points
     const summary = {
@@ -101,10 +101,10 @@ export class PartitionFiles {
       producersAtBase: facts.producersAtBase,
       knowsProducers: producers !== null,
     }
-    await writeSealFile(this.#store.io.disk, replica.sealPath, summary, points)
+    await writeSealFile(this.#logManager.io.disk, replica.sealPath, summary, points)
     if (replica.isDropped) return
     replica.becomeFlushed()
-    if (isFilledLater) this.#store.sealFiller.add(replica, index.intervalBytes)
+    if (isFilledLater) this.#logManager.sealFiller.add(replica, index.intervalBytes)
     else replica.releaseIndex()
   }
 
@@ -113,7 +113,7 @@ export class PartitionFiles {
    * end.
    */
   async #cutRest(replica: SegmentReplica): Promise<void> {
-    await this.#store.descriptors.use(replica.logPath, 'create', async file => {
+    await this.#logManager.descriptors.use(replica.logPath, 'create', async file => {
       await file.truncate(replica.progress.flushedBytes)
       await syncFile(file, replica.logPath)
     })
@@ -124,7 +124,7 @@ export class PartitionFiles {
   async #filled(replica: SegmentReplica, sparse: SegmentIndex): Promise<Iterable<IndexPoint>> {
     const dense: IndexPoint[] = []
     try {
-      for await (const points of densePoints(this.#store, replica, sparse))
+      for await (const points of densePoints(this.#logManager, replica, sparse))
         for (const point of points) dense.push(point)
       return dense
     } catch (error) {
@@ -156,24 +156,25 @@ export class PartitionFiles {
   }
 
   async #remove(replicas: readonly SegmentReplica[]): Promise<void> {
-    const { io, descriptors } = this.#store
-    const [logs, seals] = [replicas.map(({ logPath }) => logPath), replicas.map(({ sealPath }) => sealPath)]
+    const { io, descriptors } = this.#logManager
+    const logs = replicas.map(({ logPath }) => logPath)
+    const seals = replicas.map(({ sealPath }) => sealPath)
     const folder = replicas.every(replica => replica.isCache) ? cacheFolder : this.#folder
-    await this.#store.removals.use(() => removeSegmentFiles({ disk: io.disk, descriptors }, folder, logs, seals))
+    await this.#logManager.removals.use(() => removeSegmentFiles({ disk: io.disk, descriptors }, folder, logs, seals))
   }
 
   /** Creates the replica's file, and makes its name durable before anything relies on its contents. */
   async #make(replica: SegmentReplica): Promise<void> {
     if (replica.hasFile) return
     await this.#busy.get(replica.logPath)
-    const { disk } = this.#store.io
+    const { disk } = this.#logManager.io
     if (replica.isCache) await disk.makeDirectory(cacheFolder)
     else if (!this.#folderIsDurable) {
       await disk.makeDirectory(this.#folder)
       await syncFolder(disk, topicsFolder)
       this.#folderIsDurable = true
     }
-    await this.#store.descriptors.use(replica.logPath, 'create', async () => {})
+    await this.#logManager.descriptors.use(replica.logPath, 'create', async () => {})
     if (!replica.isCache) await syncFolder(disk, this.#folder)
     replica.hasFile = true
   }
@@ -208,11 +209,11 @@ export async function removeCacheFiles(disk: Disk): Promise<void> {
 }
 
 /** Removes a partition's files and folder. Files that tidelog did not create stay, and so does their folder. */
-export async function removePartitionFolder(store: PartitionFilesStore, folder: string): Promise<void> {
-  const { disk } = store.io
+export async function removePartitionFolder(logManager: PartitionFilesHost, folder: string): Promise<void> {
+  const { disk } = logManager.io
   for (const name of await disk.list(folder)) {
     if (!isSegmentFile(name)) continue
-    await store.descriptors.forget(`${folder}/${name}`)
+    await logManager.descriptors.forget(`${folder}/${name}`)
     await disk.remove(`${folder}/${name}`)
   }
   await disk.removeDirectory(folder)

@@ -12,7 +12,7 @@ import type { DiskFullTracker } from '../disk/disk-full-tracker.ts'
 import type { LogIo } from '../disk/log-io.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { JournalFile } from '../journal/journal-files.ts'
-import { noteBatch, type ProducerTable } from '../producers/producers.ts'
+import { noteBatch, type ProducerStates } from '../producers/producers.ts'
 import { type AbortedRange, abortedBy } from '../producers/transactions.ts'
 import type { LogCache } from '../segments/log-cache.ts'
 import type { BatchInMemory, SegmentReplica } from '../segments/segment-replica.ts'
@@ -21,8 +21,8 @@ import type { JournalRun } from './forwarding.ts'
 import type { JournalBypass } from './journal-bypass.ts'
 import type { PartitionFiles } from './partition-files.ts'
 
-/** What a partition's flush needs of the log store. */
-export interface FlushStore {
+/** What a partition's flush needs of the log manager. */
+export interface FlushHost {
   readonly io: LogIo
   readonly room: DiskFullTracker
   readonly journal: Journal
@@ -34,7 +34,7 @@ export interface FlushStore {
 
 /** What the flush needs of its partition's log. `log/partition-log.ts` describes the members. */
 export interface FlushedLog {
-  readonly store: FlushStore
+  readonly logManager: FlushHost
   readonly options: { readonly committedEnd: (replica: SegmentReplica) => Offset | null }
   readonly files: PartitionFiles
   readonly replicas: readonly SegmentReplica[]
@@ -57,7 +57,7 @@ export class PartitionFlusher {
 
   /** Notifies the flusher if there is anything to flush. */
   request(): void {
-    if (this.needsFlush) this.#log.store.flusher.add(this)
+    if (this.needsFlush) this.#log.logManager.flusher.add(this)
   }
 
   // The bytes that are in the journal but not yet in segment files. Called for thousands of partitions in a row, so it
@@ -122,8 +122,8 @@ export class PartitionFlusher {
    */
   async flushNext(bytesMax: number, pace: BackgroundWriteThrottle | null = null): Promise<boolean> {
     const replica = this.#nextToFlush()
-    if (replica === null || this.#log.store.straight.has(replica)) return false
-    if (this.#log.store.room.isRefused('reserve'))
+    if (replica === null || this.#log.logManager.straight.has(replica)) return false
+    if (this.#log.logManager.room.isRefused('reserve'))
       throw new TidelogError('DISK_FULL', 'the remaining space is reserved for the journal')
     this.#flushing = replica
     // Register as a reader, so that the files are not removed during the flush.
@@ -152,9 +152,9 @@ export class PartitionFlusher {
     if (this.#flushing === replica || replica.end !== null) return false
     // Truncated batches in the file must not be overwritten until the truncation is durable in the journal. Also, a
     // direct write's checkpoint would overtake queued journal entries about this replica.
-    if (this.#log.store.recordsReplicas) {
+    if (this.#log.logManager.recordsReplicas) {
       const isFree = !replica.mayHaveRest && !this.#log.notesBehindBatches.has(replica.id)
-      return this.#log.store.straight.areInCluster && replica.facts.isOnDisk && isFree
+      return this.#log.logManager.straight.areInCluster && replica.facts.isOnDisk && isFree
     }
     // Only the first unflushed replica qualifies, because producer state is carried from one replica to the next.
     return !replica.facts.isOnDisk && this.#log.firstUnflushed() === replica
@@ -175,9 +175,9 @@ export class PartitionFlusher {
       const durable = () => {
         for (const batch of batches) {
           batch.durable()
-          if (isCertain && !replica.isDropped) this.#log.store.cache.flushed(batch)
+          if (isCertain && !replica.isDropped) this.#log.logManager.cache.flushed(batch)
         }
-        this.#log.store.straight.runDurable()
+        this.#log.logManager.straight.runDurable()
       }
       if (replica.isDropped) durable()
       else if (isCertain) this.#noteRun(replica, run, durable, batches.length)
@@ -239,13 +239,13 @@ export class PartitionFlusher {
     const { touched, aborted } = this.#noteProducers(replica, run)
     for (const batch of run.slice(0, run.length - waiting)) {
       batch.unpin()
-      this.#log.store.cache.flushed(batch)
+      this.#log.logManager.cache.flushed(batch)
     }
     if (replica.isCache) {
       replica.vouchedBytes = replica.progress.flushedBytes
       return
     }
-    const { journal, flusher } = this.#log.store
+    const { journal, flusher } = this.#log.logManager
     const checkpoint = new CheckpointJournalEntry(replica, touched, { aborted, durable })
     if (durable === nothing && !flusher.isPressed) journal.ride(checkpoint)
     else journal.append(checkpoint)
@@ -256,11 +256,11 @@ export class PartitionFlusher {
    * transactions that they aborted.
    */
   #noteProducers(replica: SegmentReplica, run: readonly BatchInMemory[]) {
-    const touched: ProducerTable = new Map()
+    const touched: ProducerStates = new Map()
     const inTransactions = new Set<number>()
     const aborted: AbortedRange[] = []
     const { producers } = replica
-    const nowMs = this.#log.store.io.clock.nowMs()
+    const nowMs = this.#log.logManager.io.clock.nowMs()
     for (const { header, base, end, body } of run) {
       const part = transactionPart(header, body)
       if (part !== null) {

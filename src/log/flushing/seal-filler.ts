@@ -9,7 +9,7 @@
 import { isTransient, systemCode, TidelogError } from '../../base/errors.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { DiskFile } from '../../io/disk.ts'
-import { type BackgroundIoStore, backgroundIoOf, pieceBytes, restPerLightWork } from '../disk/background-throttle.ts'
+import { type BackgroundIoHost, backgroundIoOf, pieceBytes, restPerLightWork } from '../disk/background-throttle.ts'
 import type { DiskFullTracker } from '../disk/disk-full-tracker.ts'
 import type { LogIo } from '../disk/log-io.ts'
 import { BufferedFileReader } from '../disk/read-window.ts'
@@ -23,8 +23,8 @@ import type { SegmentReplica } from '../segments/segment-replica.ts'
 const scanBytes = 4 * pieceBytes
 const backupCheckMs = 250
 
-/** What the seal filler needs of the log store. */
-export interface SealFillerStore extends BackgroundIoStore {
+/** What the seal filler needs of the log manager. */
+export interface SealFillerHost extends BackgroundIoHost {
   readonly io: LogIo
   readonly descriptors: FileDescriptorCache
   readonly room: DiskFullTracker
@@ -32,7 +32,7 @@ export interface SealFillerStore extends BackgroundIoStore {
 }
 
 export class SealFiller {
-  readonly #store: SealFillerStore
+  readonly #logManager: SealFillerHost
   readonly #fail: (error: unknown) => void
   readonly #waiting = new Map<SegmentReplica, number>()
   /** A replica is tried once in each process, so that a failure does not cost a scan for each read. */
@@ -40,8 +40,8 @@ export class SealFiller {
   #current: { readonly replica: SegmentReplica; readonly done: Promise<void>; isCancelled: boolean } | null = null
   #isClosed = false
 
-  constructor(store: SealFillerStore, fail: (error: unknown) => void) {
-    this.#store = store
+  constructor(logManager: SealFillerHost, fail: (error: unknown) => void) {
+    this.#logManager = logManager
     this.#fail = fail
   }
 
@@ -85,17 +85,17 @@ export class SealFiller {
 
   async #fill(replica: SegmentReplica, intervalBytes: number): Promise<void> {
     if (replica.isDropped) return
-    const store = this.#store
-    const { descriptors, io } = store
+    const logManager = this.#logManager
+    const { descriptors, io } = logManager
     const temporary = `${replica.sealPath}.tmp`
     const mustGoOn = () => {
-      const isFull = store.isDiskFull || store.room.isRefused('reserve')
+      const isFull = logManager.isDiskFull || logManager.room.isRefused('reserve')
       if (replica.isDropped || this.#current?.isCancelled === true || isFull) throw new Cancelled()
     }
     let position = 0
     const write = async (chunks: readonly Buffer[]) => {
       mustGoOn()
-      await backgroundIoOf(store).take(() => descriptors.writeSynced(temporary, chunks, position))
+      await backgroundIoOf(logManager).take(() => descriptors.writeSynced(temporary, chunks, position))
       for (const { length } of chunks) position += length
     }
     try {
@@ -103,8 +103,8 @@ export class SealFiller {
       const index = await replica.loadIndex(intervalBytes)
       const encoder = new SealFileEncoder()
       await io.disk.remove(temporary)
-      const paced = <T>(scan: () => Promise<T>) => backgroundIoOf(store).take(scan, restPerLightWork)
-      for await (const points of densePoints(store, replica, index, paced)) {
+      const paced = <T>(scan: () => Promise<T>) => backgroundIoOf(logManager).take(scan, restPerLightWork)
+      for await (const points of densePoints(logManager, replica, index, paced)) {
         mustGoOn()
         for (const point of points) encoder.add(point)
         if (encoder.bytes >= pieceBytes) await write(encoder.take())
@@ -123,7 +123,7 @@ export class SealFiller {
 
   /** Waits for a backup that includes the seal file, because it has recorded the file's size. */
   async #replace({ sealPath }: SegmentReplica, temporary: string, clock: Clock, mustGoOn: () => void): Promise<void> {
-    const { descriptors, io } = this.#store
+    const { descriptors, io } = this.#logManager
     await descriptors.replace(sealPath, async () => {
       for (mustGoOn(); io.disk.isKept?.(sealPath) === true; mustGoOn()) await sleep(clock, backupCheckMs)
       await io.disk.rename(temporary, sealPath)
@@ -138,7 +138,7 @@ class Cancelled extends Error {}
  * `paced` runs each piece of the scan.
  */
 export async function* densePoints(
-  { descriptors }: Pick<SealFillerStore, 'descriptors'>,
+  { descriptors }: Pick<SealFillerHost, 'descriptors'>,
   replica: SegmentReplica,
   index: SegmentIndex,
   paced = <T>(scan: () => Promise<T>) => scan(),

@@ -18,8 +18,8 @@ import type { Journal } from './journal.ts'
 import type { JournalFile, JournalFiles, JournalSettings } from './journal-files.ts'
 import { type EntryHeader, entryKinds, sectorBytes } from './journal-format.ts'
 
-/** What the eraser needs of the log store. */
-export interface EraserStore {
+/** What the eraser needs of the log manager. */
+export interface EraserHost {
   readonly io: LogIo
   readonly settings: { readonly journal: JournalSettings }
   readonly room: DiskFullTracker
@@ -51,7 +51,7 @@ const zeros = Buffer.alloc(pieceBytes)
 const unknownMs = Number.NEGATIVE_INFINITY
 
 export class JournalEraser {
-  readonly #store: EraserStore
+  readonly #logManager: EraserHost
   readonly #fail: (error: unknown) => void
   /** The files that earlier processes wrote. Null once a pass has taken them over. */
   #inherited: readonly string[] | null = []
@@ -65,8 +65,8 @@ export class JournalEraser {
   #isPressing = false
   #isClosed = false
 
-  constructor(store: EraserStore, fail: (error: unknown) => void) {
-    this.#store = store
+  constructor(logManager: EraserHost, fail: (error: unknown) => void) {
+    this.#logManager = logManager
     this.#fail = fail
   }
 
@@ -87,7 +87,7 @@ export class JournalEraser {
   /** The newest generation that must and can be freed, or 0. The `freed` oldest files are not counted. */
   surplus(freed = 0): number {
     if (this.#pass === null) return 0
-    const { live } = this.#store.files
+    const { live } = this.#logManager.files
     const through = Math.min(this.#pass.freesThrough, (live.at(-1)?.seq ?? 0) - 1)
     return (live[freed]?.seq ?? Infinity) <= through ? through : 0
   }
@@ -110,7 +110,7 @@ export class JournalEraser {
 
   /** Call when the journal has batches that this node no longer holds. */
   noteReleased(): void {
-    this.#owed ??= { notedMs: this.#store.io.clock.monotonicMs(), sinceMs: this.#floorMs }
+    this.#owed ??= { notedMs: this.#logManager.io.clock.monotonicMs(), sinceMs: this.#floorMs }
     this.#owed.sinceMs = Math.min(this.#owed.sinceMs, this.#floorMs)
   }
 
@@ -156,10 +156,11 @@ export class JournalEraser {
   }
 
   #begin(dueMs: number): ErasePass | null {
-    const { files, isForwarding } = this.#store
+    const { files, isForwarding } = this.#logManager
     // A batch that is being forwarded may yet reach a later file, although its replica is dropped.
     if (isForwarding) return null
-    const [owed, inherited] = [this.#owed, this.#inherited]
+    const owed = this.#owed
+    const inherited = this.#inherited
     const isDue = owed !== null && (owed.notedMs <= dueMs || inherited !== null)
     if (!isDue && inherited === null) return null
     const through = isDue ? (files.live.at(-1)?.seq ?? 0) : 0
@@ -175,7 +176,7 @@ export class JournalEraser {
   }
 
   async #advance(pass: ErasePass): Promise<void> {
-    const { files, journal, settings } = this.#store
+    const { files, journal, settings } = this.#logManager
     await files.removeUndeleted()
     await this.#zeroSpares(pass)
     for (const file of files.live.filter(({ seq }) => seq > pass.freesThrough)) await this.#inspect(pass, file)
@@ -194,7 +195,7 @@ export class JournalEraser {
   #press(): void {
     if (this.#isPressing) return
     this.#isPressing = true
-    void this.#store.flusher.drain().then(() => {
+    void this.#logManager.flusher.drain().then(() => {
       this.#isPressing = false
     })
   }
@@ -204,7 +205,7 @@ export class JournalEraser {
     const range = pass.left.get(live.name)
     const isOver = () => {
       passOverUsed(pass, live)
-      return !this.#store.files.live.includes(live)
+      return !this.#logManager.files.live.includes(live)
     }
     if (range === undefined || isOver()) return
     await this.#eachStalePiece(live.name, range, isOver, async () => {
@@ -214,14 +215,14 @@ export class JournalEraser {
   }
 
   async #zeroSpares(pass: ErasePass): Promise<void> {
-    const { files, io, settings } = this.#store
+    const { files, io, settings } = this.#logManager
     for (const [name, range] of pass.left) {
       if (range.from >= range.to || !files.isSpare(name)) continue
       const { copiesOnWrite } = await io.disk.space(journalFolder)
       if (copiesOnWrite === true && !(await this.#hasSpace(2 * settings.journal.fileBytes))) return
       const isTaken = () => !files.isSpare(name)
       await this.#eachStalePiece(name, range, isTaken, (file, from) =>
-        backgroundIoOf(this.#store).take(() => files.whileSpare(name, () => zero(file, name, from, range))),
+        backgroundIoOf(this.#logManager).take(() => files.whileSpare(name, () => zero(file, name, from, range))),
       )
     }
   }
@@ -238,7 +239,7 @@ export class JournalEraser {
   ): Promise<void> {
     if (range.from >= range.to || this.#isClosed) return
     // A descriptor of its own, because the journal may close its descriptor at any time.
-    const file = await this.#store.io.disk.open(name, 'write').catch(error => {
+    const file = await this.#logManager.io.disk.open(name, 'write').catch(error => {
       if (systemCode(error) === 'ENOENT') return null
       throw error
     })
@@ -247,7 +248,9 @@ export class JournalEraser {
     try {
       while (range.from < range.to && !this.#isClosed) {
         const from = Math.max(range.from, Math.floor((range.to - 1) / pieceBytes) * pieceBytes)
-        const count = await backgroundIoOf(this.#store).take(() => file.read(memory.subarray(0, range.to - from), from))
+        const count = await backgroundIoOf(this.#logManager).take(() =>
+          file.read(memory.subarray(0, range.to - from), from),
+        )
         if (isOver()) return
         const stale = memory.subarray(Math.max(range.from - from, 0), count)
         const isZero = range.isDoubtful !== true && stale.equals(zeros.subarray(0, stale.length))
@@ -265,7 +268,7 @@ export class JournalEraser {
 
   /** Whether the data and journal disks each have `bytes` free. Erasure must not take the last space from producers. */
   async #hasSpace(bytes: number): Promise<boolean> {
-    const { io, room } = this.#store
+    const { io, room } = this.#logManager
     const spaces = await Promise.all([io.disk.space(), io.disk.space(journalFolder)])
     return !room.isFull && spaces.every(({ freeBytes }) => freeBytes >= bytes)
   }

@@ -355,7 +355,8 @@ describe('stale but valid entries from an earlier use of a journal file', () => 
     const proven = imageOf(await stopped(opened))
     return { unproven, proven }
   }
-  const [firstAt, secondAt] = [2 * sectorBytes, 4 * sectorBytes]
+  const firstAt = 2 * sectorBytes
+  const secondAt = 4 * sectorBytes
   const namesOf = (entries: readonly Replayed[]) => entries.map(({ body }) => body.toString('latin1', 0, 1)).join('')
 
   /** From byte `from` on, the second group has the bytes of the first. */

@@ -84,7 +84,8 @@ export class JournalFileParser {
   }
 
   *next(): Reads<WalkStep> {
-    const [position, expected] = [this.#position, this.#expected]
+    const position = this.#position
+    const expected = this.#expected
     const group = yield* this.#expectedGroup()
     if (group?.isIntact) return this.#pass(group, null)
     // Copy the bodies, because the search for a later group overwrites the read buffer.

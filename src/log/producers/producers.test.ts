@@ -6,31 +6,31 @@ import { buildBatch } from '../../wire/build-batch.ts'
 import type { TransactionPart } from '../../wire/control-batch.ts'
 import { type BatchHeader, readBatchHeader } from '../../wire/record-batch.ts'
 import {
+  byProducerId,
   checkBatch as check,
   expireProducers,
   mergeProducer,
   noHistory,
   noteBatch as note,
-  type ProducerTable,
+  type ProducerStates,
   producersMax,
   putProducer,
   type Sequenced,
-  tableOf,
   type Verdict,
   withLoss,
   withoutCopied,
 } from './producers.ts'
 
 const sequences = 2 ** 31
-const checkBatch = (table: ProducerTable, sent: Sequenced, part: TransactionPart = null) => check(table, sent, part)
+const checkBatch = (states: ProducerStates, sent: Sequenced, part: TransactionPart = null) => check(states, sent, part)
 const noteBatch = (
-  table: ProducerTable,
+  states: ProducerStates,
   sent: Sequenced,
   base: Offset,
   end: Offset,
   seenAtMs: number,
   part: TransactionPart = null,
-) => note(table, sent, base, end, seenAtMs, part)
+) => note(states, sent, base, end, seenAtMs, part)
 
 interface Sent {
   readonly producerId: number
@@ -106,9 +106,9 @@ const step = fc.record({
 function play(
   script: readonly (typeof step extends fc.Arbitrary<infer T> ? T : never)[],
   start: number,
-  around?: (producers: ProducerTable) => ProducerTable,
-): ProducerTable {
-  let producers: ProducerTable = new Map()
+  around?: (producers: ProducerStates) => ProducerStates,
+): ProducerStates {
+  let producers: ProducerStates = new Map()
   const model = new Model()
   const sentBy = new Map<number, Sent[]>()
   let offset = 0
@@ -153,7 +153,7 @@ describe('an idempotent producer', () => {
   })
 
   it('is treated the same if the producer state is saved and restored after every batch', () => {
-    const copy = (producers: ProducerTable) => tableOf(structuredClone([...producers.values()]))
+    const copy = (producers: ProducerStates) => byProducerId(structuredClone([...producers.values()]))
     fc.assert(fc.property(script, start, (steps, first) => void play(steps, first, copy)))
   })
 
@@ -162,11 +162,12 @@ describe('an idempotent producer', () => {
       const receiver = first < 40 ? Math.floor(first / 10) : undefined
       return { producerId: 1, epoch: 0, first, count: 1, receiver, contents: first }
     })
-    const [whole, merged] = [tableOf([]), tableOf([])]
+    const whole = byProducerId([])
+    const merged = byProducerId([])
     for (const one of sent) {
-      const entry = tableOf([])
-      for (const table of [whole, entry])
-        noteBatch(table, header(one), one.first as Offset, (one.first + 1) as Offset, 0)
+      const entry = byProducerId([])
+      for (const states of [whole, entry])
+        noteBatch(states, header(one), one.first as Offset, (one.first + 1) as Offset, 0)
       mergeProducer(merged, entry.get(1)!)
     }
     assert.deepEqual(merged, whole)
@@ -178,7 +179,7 @@ describe('an idempotent producer', () => {
   })
 
   it('may skip sequence numbers after a possible data loss, and its retries are still detected', () => {
-    const producers: ProducerTable = new Map()
+    const producers: ProducerStates = new Map()
     const judge = (first: number, epoch = 3, count = 1) =>
       told(checkBatch(producers, header({ producerId: 1, epoch, first, count })))
     const sent = [0, 1, 2, 3, 4].map(first => ({ producerId: 1, epoch: 3, first, count: 1 }))
@@ -202,7 +203,7 @@ describe('an idempotent producer', () => {
   })
 
   it('continues with low sequence numbers after its sequence number overflows', () => {
-    const producers: ProducerTable = new Map()
+    const producers: ProducerStates = new Map()
     const wraps = { producerId: 1, epoch: 0, first: sequences - 2, count: 5 }
     noteBatch(producers, header(wraps), 0 as Offset, 5 as Offset, 0)
     assert.equal(told(checkBatch(producers, header(wraps))), 'duplicate of 0')
@@ -212,7 +213,7 @@ describe('an idempotent producer', () => {
   })
 
   it('gets OUT_OF_ORDER_SEQUENCE_NUMBER for a batch that only overlaps an earlier one', () => {
-    const producers: ProducerTable = new Map()
+    const producers: ProducerStates = new Map()
     const sent = { producerId: 1, epoch: 0, first: 0, count: 4 }
     noteBatch(producers, header(sent), 0 as Offset, 4 as Offset, 0)
     const overlapping = [
@@ -226,7 +227,7 @@ describe('an idempotent producer', () => {
   })
 
   it('is not tracked if its batch has no producer id', () => {
-    const producers: ProducerTable = new Map()
+    const producers: ProducerStates = new Map()
     const plain = header({ producerId: -1, epoch: -1, first: -1, count: 3 })
     noteBatch(producers, plain, 0 as Offset, 3 as Offset, 0)
     assert.deepEqual([producers.size, told(checkBatch(producers, plain))], [0, 'append'])
@@ -239,7 +240,7 @@ describe('the producer state', () => {
       fc.property(script, fc.array(fc.integer({ min: 1, max: 8 }), { minLength: 60, maxLength: 60 }), (steps, cuts) => {
         // What was accepted, with its offsets, as flushes would see it.
         const accepted: { header: BatchHeader; base: Offset; end: Offset }[] = []
-        const whole: ProducerTable = new Map()
+        const whole: ProducerStates = new Map()
         let offset = 0
         for (const { producerId, count, move } of steps) {
           const epoch = move.kind === 'epoch' ? Math.max(move.by, 0) + 3 : 3
@@ -253,15 +254,15 @@ describe('the producer state', () => {
           noteBatch(whole, header(sent), base, end, offset)
           accepted.push({ header: header(sent), base, end })
         }
-        const merged: ProducerTable = new Map()
+        const merged: ProducerStates = new Map()
         const left = [...accepted]
         for (let i = 0; left.length > 0; i++) {
           const run = left.splice(0, cuts[i % cuts.length])
-          const touched: ProducerTable = new Map()
+          const touched: ProducerStates = new Map()
           for (const batch of run) noteBatch(touched, batch.header, batch.base, batch.end, batch.end)
           for (const state of structuredClone([...touched.values()])) mergeProducer(merged, state)
         }
-        const byId = (producers: ProducerTable) => [...producers.values()].sort((a, b) => a.producerId - b.producerId)
+        const byId = (producers: ProducerStates) => [...producers.values()].sort((a, b) => a.producerId - b.producerId)
         assert.deepEqual(byId(merged), byId(whole))
       }),
       { numRuns: 200 },
@@ -269,7 +270,7 @@ describe('the producer state', () => {
   })
 
   it('is unchanged by batches that are applied twice, as happens in recovery', () => {
-    const producers: ProducerTable = new Map()
+    const producers: ProducerStates = new Map()
     const sent = Array.from({ length: 4 }, (_, i) => ({ producerId: 1, epoch: i < 2 ? 0 : 1, first: i % 2, count: 1 }))
     const note = (i: number) => noteBatch(producers, header(sent[i] as Sent), i as Offset, (i + 1) as Offset, 0)
     for (const i of [0, 1, 2, 3]) note(i)
@@ -280,7 +281,7 @@ describe('the producer state', () => {
   })
 
   it('expires producers that were idle for too long', () => {
-    const producers: ProducerTable = new Map()
+    const producers: ProducerStates = new Map()
     for (const producerId of [1, 2, 3]) {
       const sent = { producerId, epoch: 0, first: 0, count: 1 }
       noteBatch(producers, header(sent), producerId as Offset, (producerId + 1) as Offset, producerId * 100)
@@ -293,7 +294,7 @@ describe('the producer state', () => {
   })
 
   it('evicts the producer that was idle longest when it reaches its size limit', () => {
-    const producers: ProducerTable = new Map()
+    const producers: ProducerStates = new Map()
     const state = (producerId: number) => ({
       producerId,
       epoch: 0,
@@ -315,7 +316,7 @@ describe('a producer with an open transaction', () => {
   const end = (coordinatorEpoch: number, isCommit = true) => ({ coordinatorEpoch, isCommit })
   const told = (verdict: Verdict) => (verdict.kind === 'refuse' ? verdict.error : verdict.kind)
   const inTransaction = () => {
-    const producers: ProducerTable = new Map()
+    const producers: ProducerStates = new Map()
     noteBatch(producers, sent(0), 10 as Offset, 11 as Offset, 1, 'records')
     noteBatch(producers, sent(1), 20 as Offset, 21 as Offset, 1, 'records')
     return producers
@@ -362,7 +363,7 @@ describe('a producer with an open transaction', () => {
   })
 
   it('is never evicted, so new producers are throttled if such producers fill the state table', () => {
-    const producers: ProducerTable = new Map()
+    const producers: ProducerStates = new Map()
     for (let id = 0; id < producersMax; id++) {
       noteBatch(producers, sent(0, 0, id), id as Offset, (id + 1) as Offset, 5, 'records')
     }
@@ -372,7 +373,8 @@ describe('a producer with an open transaction', () => {
   })
 
   it('is not fenced by a marker with the same producer id that was copied from another cluster', () => {
-    const [copied, local]: [ProducerTable, ProducerTable] = [new Map(), new Map()]
+    const copied: ProducerStates = new Map()
+    const local: ProducerStates = new Map()
     noteBatch(copied, marker(), 10 as Offset, 11 as Offset, 1, end(50, true))
     assert.equal(told(checkBatch(copied, marker(), end(1, true))), 'TRANSACTION_COORDINATOR_FENCED')
     assert.equal(told(checkBatch(withoutCopied(copied, 7, 11), marker(), end(1, true))), 'append')
@@ -392,7 +394,7 @@ describe('a producer with an open transaction', () => {
       [marker(), 12, end(1, false)],
       [sent(1), 13, 'records'],
     ] as const
-    const producers: ProducerTable = new Map()
+    const producers: ProducerStates = new Map()
     const once = () => {
       for (const [sequenced, base, part] of history)
         noteBatch(producers, sequenced, base as Offset, (base + 1) as Offset, 1, part)

@@ -119,9 +119,9 @@ function windowWith(known: readonly ProducerBatch[], batch: ProducerBatch): read
 }
 
 /** The state of all producers by id, in order of their latest batch. Plain data, changed by the functions below. */
-export type ProducerTable = Map<number, ProducerState>
+export type ProducerStates = Map<number, ProducerState>
 
-export const tableOf = (states: Iterable<ProducerState>): ProducerTable =>
+export const byProducerId = (states: Iterable<ProducerState>): ProducerStates =>
   new Map(Array.from(states, state => [state.producerId, state]))
 
 /**
@@ -136,11 +136,11 @@ export function localState(state: ProducerState | undefined, copiedEnd: number):
   return { ...state, batches, coordinatorEpoch: hasMarker ? state.coordinatorEpoch : -1 }
 }
 
-/** A table for checking a batch of that producer, in a partition whose batches below `copiedEnd` are copies. */
-export function withoutCopied(table: ProducerTable, producerId: number, copiedEnd: number): ProducerTable {
-  if (!table.has(producerId)) return table
-  const state = localState(table.get(producerId), copiedEnd)
-  return tableOf(state === undefined ? [] : [state])
+/** A map for checking a batch of that producer, in a partition whose batches below `copiedEnd` are copies. */
+export function withoutCopied(states: ProducerStates, producerId: number, copiedEnd: number): ProducerStates {
+  if (!states.has(producerId)) return states
+  const state = localState(states.get(producerId), copiedEnd)
+  return byProducerId(state === undefined ? [] : [state])
 }
 
 /**
@@ -148,17 +148,18 @@ export function withoutCopied(table: ProducerTable, producerId: number, copiedEn
  * that of the batch as its producer sent it.
  */
 export function checkBatch(
-  table: ProducerTable,
+  states: ProducerStates,
   header: Sequenced,
   part: TransactionPart,
   fingerprint?: number,
 ): Verdict {
   if (header.producerId < 0) return append
-  const state = table.get(header.producerId)
+  const state = states.get(header.producerId)
   // The producer is new, or was forgotten through expiry or retention. As in Kafka, any sequence number is accepted.
-  // But a table full of open transactions could not add the producer and would not recognize its retries, so its
-  // records are refused. A transaction marker needs no table entry.
-  if (state === undefined) return (part === 'records' || part === null) && isFullOfTransactions(table) ? noRoom : append
+  // But a map full of open transactions could not add the producer and would not recognize its retries, so its
+  // records are refused. A transaction marker needs no map entry.
+  if (state === undefined)
+    return (part === 'records' || part === null) && isFullOfTransactions(states) ? noRoom : append
   if (header.producerEpoch < state.epoch) {
     return refuse(
       'INVALID_PRODUCER_EPOCH',
@@ -199,7 +200,7 @@ function checkMarker(
  * some batches twice.
  */
 export function noteBatch(
-  table: ProducerTable,
+  states: ProducerStates,
   header: Sequenced,
   base: Offset,
   end: Offset,
@@ -207,7 +208,7 @@ export function noteBatch(
   part: TransactionPart,
 ): void {
   if (header.producerId < 0) return
-  const state = table.get(header.producerId)
+  const state = states.get(header.producerId)
   if (state !== undefined && base < endOfState(state)) return
   const isMarker = part !== null && part !== 'records'
   const ofEpoch = state?.epoch === header.producerEpoch ? state : undefined
@@ -217,7 +218,7 @@ export function noteBatch(
   const { fingerprinted } = ofEpoch ?? noHistory
   const { origin } = header
   const batch = batchAt(header, base, end)
-  putProducer(table, {
+  putProducer(states, {
     producerId: header.producerId,
     epoch: header.producerEpoch,
     seenAtMs,
@@ -260,34 +261,34 @@ function batchAt(header: Sequenced, base: Offset, end: Offset): ProducerBatch {
   return { firstSequence: baseSequence, lastSequence: sequenceAfter(baseSequence, lastDeltaOf(header)), base, end }
 }
 
-export function putProducer(table: ProducerTable, state: ProducerState): void {
-  table.delete(state.producerId)
-  table.set(state.producerId, state)
-  if (table.size > producersMax) forgetOne(table)
+export function putProducer(states: ProducerStates, state: ProducerState): void {
+  states.delete(state.producerId)
+  states.set(state.producerId, state)
+  if (states.size > producersMax) forgetOne(states)
 }
 
-function forgetOne(table: ProducerTable): void {
-  for (const { producerId, transactionStart } of table.values()) {
+function forgetOne(states: ProducerStates): void {
+  for (const { producerId, transactionStart } of states.values()) {
     if (transactionStart >= 0) continue
-    table.delete(producerId)
+    states.delete(producerId)
     return
   }
 }
 
-function isFullOfTransactions(table: ProducerTable): boolean {
-  if (table.size < producersMax) return false
-  for (const { transactionStart } of table.values()) if (transactionStart < 0) return false
+function isFullOfTransactions(states: ProducerStates): boolean {
+  if (states.size < producersMax) return false
+  for (const { transactionStart } of states.values()) if (transactionStart < 0) return false
   return true
 }
 
 /** Merges a producer's state from a checkpoint entry, which lists only the batches since the previous state. */
-export function mergeProducer(table: ProducerTable, later: ProducerState): void {
-  const state = table.get(later.producerId)
+export function mergeProducer(states: ProducerStates, later: ProducerState): void {
+  const state = states.get(later.producerId)
   const known = state === undefined ? 0 : endOfState(state)
   if (state !== undefined && endOfState(later) <= known) return
   const news = later.batches.filter(batch => batch.base >= known)
   const ofEpoch = state?.epoch === later.epoch ? state : undefined
-  putProducer(table, {
+  putProducer(states, {
     ...later,
     batches: windowOf([...(ofEpoch?.batches ?? []), ...news]),
     fingerprinted: later.fingerprinted
@@ -306,9 +307,9 @@ export const isExpired = (state: { seenAtMs: number; transactionStart: number },
   state.seenAtMs < beforeMs && state.transactionStart < 0
 
 /** Forgets the expired producers, except those in `kept`. */
-export function expireProducers(table: ProducerTable, beforeMs: number, kept?: ReadonlySet<number>): void {
-  for (const state of table.values())
-    if (isExpired(state, beforeMs) && kept?.has(state.producerId) !== true) table.delete(state.producerId)
+export function expireProducers(states: ProducerStates, beforeMs: number, kept?: ReadonlySet<number>): void {
+  for (const state of states.values())
+    if (isExpired(state, beforeMs) && kept?.has(state.producerId) !== true) states.delete(state.producerId)
 }
 
 /** A list of producers without the expired ones. It is the same list if none has expired, or if it is unknown. */

@@ -6,7 +6,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import type { TransactionPart } from '../../wire/control-batch.ts'
-import type { ProducerState, ProducerTable } from './producers.ts'
+import type { ProducerState, ProducerStates } from './producers.ts'
 
 export interface OpenRange {
   readonly producerId: number
@@ -50,7 +50,7 @@ export function openAmong(producers: Iterable<ProducerState>): OpenRange[] {
  * Returns the transaction that a batch aborts, based on the producer state before that batch. Null if it aborts none.
  */
 export function abortedBy(
-  producers: ProducerTable | null,
+  producers: ProducerStates | null,
   { producerId, base, part }: { readonly producerId: number; readonly base: Offset; readonly part: TransactionPart },
 ): AbortedRange | null {
   if (part === null || part === 'records' || part.isCommit) return null

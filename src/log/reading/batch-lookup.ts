@@ -61,7 +61,7 @@ async function* walk(
         const found: FoundBatchBytes[] = []
         const start = position
         const range = { from: position, fromOffset: from, to: replica.progress.flushedBytes, isChecked: true }
-        await walkFile(replica, log.store.descriptors, range, (one, bytes) => {
+        await walkFile(replica, log.logManager.descriptors, range, (one, bytes) => {
           // This batch bypassed the journal: it is in the file, but not acknowledged yet.
           if (endOf(one.header) > replica.durableEnd) return false
           position = (one.position + one.header.bytes) as Position

@@ -12,7 +12,7 @@ import type { SegmentReplica } from '../segments/segment-replica.ts'
 
 /** What a lookup needs of a partition's log. */
 export interface LookupLog {
-  readonly store: { readonly descriptors: FileDescriptorCache }
+  readonly logManager: { readonly descriptors: FileDescriptorCache }
   readonly highWatermark: Offset
 }
 
@@ -27,7 +27,7 @@ export async function pointNearTime(log: LookupLog, replica: SegmentReplica, tim
   if (index === null || start.position >= index.sparseTo || to - start.position <= gapBytesMax) return start
   // The result must be the start of a committed batch.
   const until = { untilMs: timestampMs, limit: log.highWatermark - 1, to }
-  const { end, points } = await log.store.descriptors.use(replica.logPath, 'read', file =>
+  const { end, points } = await log.logManager.descriptors.use(replica.logPath, 'read', file =>
     scanFile(replica, BufferedFileReader.growing(file, progress.flushedBytes), start, until),
   )
   index.insert(points)

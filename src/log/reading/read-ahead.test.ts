@@ -45,7 +45,7 @@ async function onDisk(bytesMax = 8 * windowBytes, sharedBytesMax = 0) {
     await read(from + 2)
     await rest()
   }
-  const hits = () => t.store.readAhead?.hits
+  const hits = () => t.logManager.readAhead?.hits
   const expire = async () => {
     for (let i = 0; i < 2; i++) t.clock.advance(keepMs)
     await rest()
@@ -64,7 +64,7 @@ describe('reading ahead', () => {
       assert.deepEqual(await read(from), stored(from, from + 2))
       await rest()
     }
-    assert.deepEqual([hits(), disk.reads, t.store.readBuffers.lentBytes], [18, 20, 0])
+    assert.deepEqual([hits(), disk.reads, t.logManager.readBuffers.lentBytes], [18, 20, 0])
   })
 
   it('is not done for readers that seek, change their fetch size or read little', async () => {
@@ -73,7 +73,7 @@ describe('reading ahead', () => {
     await read(8, { batches: 3 })
     for (const from of [30, 31, 32]) await read(from, { batches: 1 })
     await rest()
-    assert.equal(t.store.readBuffers.lentBytes, 0)
+    assert.equal(t.logManager.readBuffers.lentBytes, 0)
   })
 
   it('reads nothing twice for a slow reader', async () => {
@@ -90,7 +90,7 @@ describe('reading ahead', () => {
     const { t, read, begin } = await onDisk()
     await begin(0)
     assert.deepEqual(await read(4, { limit: 5 }), stored(4, 5))
-    assert.equal(t.store.readBuffers.lentBytes, 0)
+    assert.equal(t.logManager.readBuffers.lentBytes, 0)
   })
 
   it('never serves corrupt bytes: the reader gets the batches before them, and then the error', async () => {
@@ -100,7 +100,7 @@ describe('reading ahead', () => {
     assert.deepEqual(await read(4), stored(4, 5))
     await rest()
     assert.equal(await read(5), 'CORRUPT_MESSAGE')
-    assert.equal(t.store.readBuffers.lentBytes, 0)
+    assert.equal(t.logManager.readBuffers.lentBytes, 0)
   })
 
   it('does not cache a read error, so a reader fails only if its own read fails too', async () => {
@@ -121,12 +121,12 @@ describe('reading ahead', () => {
     const { t, read, begin, hits, expire } = await onDisk(2 * windowBytes)
     await begin(0)
     await begin(6)
-    const { lentBytes } = t.store.readBuffers
+    const { lentBytes } = t.logManager.readBuffers
     for (const from of [12, 18, 24]) await begin(from)
     assert.ok(lentBytes > 0)
-    assert.equal(t.store.readBuffers.lentBytes, lentBytes)
+    assert.equal(t.logManager.readBuffers.lentBytes, lentBytes)
     await expire()
-    assert.equal(t.store.readBuffers.lentBytes, 0)
+    assert.equal(t.logManager.readBuffers.lentBytes, 0)
     await begin(30)
     assert.deepEqual([await read(34), hits()], [stored(34, 36), 1])
   })
@@ -142,9 +142,9 @@ describe('reading ahead', () => {
     await until(() => gate.held.length === 3)
     gate.open()
     assert.deepEqual(await own, stored(36, 38))
-    await t.store.close()
+    await t.logManager.close()
     await rest()
-    assert.deepEqual([replica.untilUnread(), t.store.readBuffers.lentBytes], [null, 0])
+    assert.deepEqual([replica.untilUnread(), t.logManager.readBuffers.lentBytes], [null, 0])
   })
 })
 
@@ -179,18 +179,18 @@ describe('consumers that read the same part of a file', () => {
   it('have their reads cached only after two of them have read the same part', async () => {
     const { t, read } = await onDisk(0, 8 * windowBytes)
     for (const step of [0, 2, 4]) for (const from of [30, 20, 10, 0]) await read(from + step)
-    assert.equal(t.store.readBuffers.lentBytes, 0)
+    assert.equal(t.logManager.readBuffers.lentBytes, 0)
     await read(10)
-    assert.ok(t.store.readBuffers.lentBytes > 0)
+    assert.ok(t.logManager.readBuffers.lentBytes > 0)
   })
 
   it('use no more cache than the limit, and none once only one consumer remains', async () => {
     const { t, read, expire } = await shared(windowBytes)
     for (let from = 8; from < 30; from += 2) await read(from)
-    const { lentBytes } = t.store.readBuffers
+    const { lentBytes } = t.logManager.readBuffers
     assert.ok(lentBytes > 0 && lentBytes <= windowBytes, `${lentBytes} bytes`)
     await expire()
     await read(30)
-    assert.equal(t.store.readBuffers.lentBytes, 0)
+    assert.equal(t.logManager.readBuffers.lentBytes, 0)
   })
 })

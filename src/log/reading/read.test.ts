@@ -81,19 +81,19 @@ it('a read that scans past a batch larger than its window returns no memory that
   const t = await onDisk(drafts, true)
   const replica = segmentOf(t)
   const request = { from: 1 as Offset, limit: replica.nextOffset, bytesMax: 1000, minOne: true }
-  const { records, release } = await readFile(replica, t.store, request, {
+  const { records, release } = await readFile(replica, t.logManager, request, {
     offset: 0 as Offset,
     position: 0 as Position,
   })
   // Another read takes a buffer of the first window's size.
-  t.store.readBuffers.take(64 * 1024).bytes.fill(0)
+  t.logManager.readBuffers.take(64 * 1024).bytes.fill(0)
   assert.ok(flattenRope(records).equals(storedAt(1, drafts[1] as TestBatch)))
   release?.()
 })
 
 it('a batch that is larger than the fetch size is read into a pooled buffer', async () => {
   const t = await onDisk([testBatch({ records: 1, fill: 200_000 }), testBatch()], true)
-  const { readBuffers } = t.store
+  const { readBuffers } = t.logManager
   const { records, release } = await t.read({ from: 0 as Offset, bytesMax: 1, minOne: true })
   assert.ok(records.length > 200_000)
   assert.ok(readBuffers.lentBytes >= records.length, `${readBuffers.lentBytes} bytes are lent`)

@@ -105,7 +105,9 @@ export class RecentReads {
   }
 
   #keep(readers: Readers, read: BoundedRead): BoundedRead {
-    const [[bytes], start, end] = [read.records.chunks, read.borders[0], read.borders.at(-1)?.offset]
+    const [bytes] = read.records.chunks
+    const start = read.borders[0]
+    const end = read.borders.at(-1)?.offset
     if (bytes === undefined || start === undefined || end === undefined) return read
     const kept = { readers, start, end, bytes, sweeps: this.#sweeps, release: holdMemory([bytes]) }
     this.#kept.add(kept)
@@ -131,14 +133,20 @@ export class RecentReads {
  * it, so its next requests match those of the consumer ahead.
  */
 function partOf({ bytes, start }: Kept, { from, limit, bytesMax }: SegmentReadRequest): BoundedRead | null {
-  let [first, at, firstOffset, offset] = [0, 0, start.offset, start.offset]
+  let first = 0
+  let at = 0
+  let firstOffset = start.offset
+  let offset = start.offset
   while (at < bytes.length) {
     const header = readBatchHeader(bytes, at)
     const end = endOf(header)
     if (end > from && (end > limit || at + header.bytes - first > bytesMax)) break
     at += header.bytes
     offset = end
-    if (end <= from) [first, firstOffset] = [at, end]
+    if (end <= from) {
+      first = at
+      firstOffset = end
+    }
   }
   if (first === at) return null
   const borders = [

@@ -7,11 +7,11 @@ import type { DiskFile } from '../../io/disk.ts'
 import { verifyBatches } from '../../wire/verify-batches.ts'
 import type { BatchBoundary } from '../segments/segment-index.ts'
 import type { SegmentReplica } from '../segments/segment-replica.ts'
-import { smallStore, TestPartition, testBatch } from '../testing/log.ts'
+import { smallManager, TestPartition, testBatch } from '../testing/log.ts'
 import { readFile, type SegmentReadRequest } from './read.ts'
 
 const mib = 1 << 20
-const journal = { ...smallStore.journal, fileBytes: mib, firstFileBytes: mib, bytesMax: 16 * mib, groupBytesMax: mib }
+const journal = { ...smallManager.journal, fileBytes: mib, firstFileBytes: mib, bytesMax: 16 * mib, groupBytesMax: mib }
 const options = { settings: { journal, cacheBytes: 16 * mib } }
 
 /** A segment that is only in its file. Its disk does what a thread would, and counts that. */
@@ -23,7 +23,7 @@ async function onDisk(fills: readonly number[], isSealed: boolean) {
   await written.flush()
   const t = await written.restart()
   const thread = { reads: 0, bytes: 0 }
-  const { descriptors, readBuffers } = t.store
+  const { descriptors, readBuffers } = t.logManager
   const use = descriptors.use.bind(descriptors)
   const withThread = (file: DiskFile): DiskFile => ({
     ...file,
@@ -40,7 +40,7 @@ async function onDisk(fills: readonly number[], isSealed: boolean) {
   const replica = t.log.replicas[0] as SegmentReplica
   const read = async (request: SegmentReadRequest, border: BatchBoundary | null = null) => {
     const borders: BatchBoundary[] = []
-    const { error, records, release } = await readFile(replica, t.store, request, border, borders)
+    const { error, records, release } = await readFile(replica, t.logManager, request, border, borders)
     const bytes = Buffer.from(flattenRope(records))
     release?.()
     assert.equal(readBuffers.lentBytes, 0)
@@ -51,7 +51,8 @@ async function onDisk(fills: readonly number[], isSealed: boolean) {
 
 it('a thread returns the same batches and errors as the event loop, also from sparse indexes and damaged files', async () => {
   const prng = new Prng(Number(process.env['TEST_SEED'] ?? 1))
-  let [threadReads, errors] = [0, 0]
+  let threadReads = 0
+  let errors = 0
   for (let round = 0; round < 8; round++) {
     const fills = Array.from({ length: 40 }, () => prng.pick([10, 3000, 20_000, 70_000, 200_000]))
     const { t, replica, thread, read } = await onDisk(fills, round % 2 === 0)

@@ -19,7 +19,7 @@ import { backgroundIoOf, pieceBytes } from '../disk/background-throttle.ts'
 import { topicsFolder } from '../disk/paths.ts'
 import { syncFolder } from '../disk/whole-file.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import { noteBatch, type ProducerState, type ProducerTable, tableOf } from '../producers/producers.ts'
+import { byProducerId, noteBatch, type ProducerState, type ProducerStates } from '../producers/producers.ts'
 import { type AbortedRange, abortedBy } from '../producers/transactions.ts'
 import { fromAborted } from '../segments/checkpoint.ts'
 import { endOf } from '../segments/scan.ts'
@@ -63,7 +63,7 @@ export async function rebuildReplica(
   replica: SegmentReplica,
   how: RebuildOptions,
 ): Promise<boolean> {
-  const { descriptors, io } = log.store
+  const { descriptors, io } = log.logManager
   const { segment, known } = how
   const temporary = `${replica.logPath}.tmp`
   const discard = async () => {
@@ -73,7 +73,7 @@ export async function rebuildReplica(
   if ((await io.disk.space()).freeBytes < replica.bytes + freeBytesMin)
     throw new TidelogError('DISK_FULL', 'the disk has no space for a new segment file')
   refuseDuringBackup(log, replica)
-  await log.store.sealFiller.cancel(replica)
+  await log.logManager.sealFiller.cancel(replica)
   await io.disk.makeDirectory(log.folder)
   await syncFolder(io.disk, topicsFolder)
   const sum = new SegmentChecksummer(segment)
@@ -84,7 +84,7 @@ export async function rebuildReplica(
       const position = sum.bytes
       const own = how.usesOwn ? await readOwn(log, replica, sum) : null
       const piece = sum.take(own ?? (await how.fetch(sum.end)), (header, batch, at) => draft.note(header, batch, at))
-      await backgroundIoOf(log.store).take(() => descriptors.writeSynced(temporary, [piece], position))
+      await backgroundIoOf(log.logManager).take(() => descriptors.writeSynced(temporary, [piece], position))
       await how.afterPiece(piece.length)
     }
     const checksum = segment.checksum !== 0 || !('seal' in known) ? segment.checksum : known.seal.checksum
@@ -112,8 +112,8 @@ export async function rebuildReplica(
 }
 
 /** Throws during a backup, which has recorded the files' sizes; a new seal file may have a different size. */
-function refuseDuringBackup({ store }: PartitionLog, { logPath, sealPath }: SegmentReplica): void {
-  if ([logPath, sealPath].some(path => store.io.disk.isKept?.(path) === true))
+function refuseDuringBackup({ logManager }: PartitionLog, { logPath, sealPath }: SegmentReplica): void {
+  if ([logPath, sealPath].some(path => logManager.io.disk.isKept?.(path) === true))
     throw new TidelogError('OVERLOADED', 'a backup is reading the segment')
 }
 
@@ -140,7 +140,7 @@ export async function readValid(
 ): Promise<Buffer | null> {
   const request = { from, limit: replica.nextOffset, bytesMax: pieceBytes, minOne: true }
   try {
-    const read = await log.readFileOf(replica, request, log.store.readBuffers, border)
+    const read = await log.readFileOf(replica, request, log.logManager.readBuffers, border)
     const records = Buffer.from(flattenRope(read.records))
     read.release?.()
     return records.length === 0 ? null : records
@@ -194,7 +194,7 @@ class SealFileBuilder {
   readonly #known: RebuildOptions['known']
   readonly #nowMs: number
   /** Null if an existing seal file supplies the producer state. */
-  readonly #producers: ProducerTable | null
+  readonly #producers: ProducerStates | null
   readonly #aborted: AbortedRange[] = []
   #records = 0
   #maxTimestamp = -1
@@ -205,14 +205,17 @@ class SealFileBuilder {
     this.#segment = segment
     this.#known = known
     this.#nowMs = nowMs
-    this.#producers = 'seal' in known ? null : tableOf(known.producersAtBase)
+    this.#producers = 'seal' in known ? null : byProducerId(known.producersAtBase)
   }
 
   note(header: BatchHeader, batch: Buffer, position: Position): void {
     const { baseOffset: base, producerId, maxTimestamp } = header
     this.index.note({ offset: base, position, maxTimestampBefore: this.#maxTimestamp })
     this.#records += header.recordCount
-    if (maxTimestamp > this.#maxTimestamp) [this.#maxTimestamp, this.#maxTimestampBase] = [maxTimestamp, base]
+    if (maxTimestamp > this.#maxTimestamp) {
+      this.#maxTimestamp = maxTimestamp
+      this.#maxTimestampBase = base
+    }
     if (this.#producers === null) return
     const part = transactionPart(header, ropeOf(batch))
     const aborted = abortedBy(this.#producers, { producerId, base, part })
@@ -225,7 +228,12 @@ class SealFileBuilder {
     if ('seal' in known) return known.seal
     const { base, end, leaderEpoch } = this.#segment
     return {
-      ...{ base, end, leaderEpoch, records: this.#records, holes: [], timesSettled: false },
+      base,
+      end,
+      leaderEpoch,
+      records: this.#records,
+      holes: [],
+      timesSettled: false,
       maxTimestamp: this.#maxTimestamp,
       maxTimestampBase: this.#maxTimestampBase,
       producersAtBase: known.producersAtBase,

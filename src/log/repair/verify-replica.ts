@@ -34,7 +34,7 @@ export async function verifyReplica(
   replica: SegmentReplica,
   how: VerifyOptions,
 ): Promise<string | null> {
-  const descriptors = new FileDescriptorCache(log.store.io.disk, 2)
+  const descriptors = new FileDescriptorCache(log.logManager.io.disk, 2)
   // The flusher may extend the file meanwhile; what is already there never changes.
   let expected: Expected = replica.progress
   let path = replica.sealPath
@@ -89,7 +89,7 @@ function verifyLog(
       const piece = memory.subarray(0, flushedBytes - position)
       const read = () =>
         isAligned && file.scan !== undefined ? file.scan(memory, position) : file.read(piece, position)
-      const count = await backgroundIoOf(log.store).take(read, restPerLightWork)
+      const count = await backgroundIoOf(log.logManager).take(read, restPerLightWork)
       if (count < piece.length || !batches.take(piece)) return `${logPath} is corrupt at offset ${batches.end}`
       await afterPiece(piece.length)
     }

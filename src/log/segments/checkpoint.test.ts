@@ -5,7 +5,7 @@ import fc from '../../base/testing/fast-check.ts'
 import { MemoryDisk } from '../../io/testing/disk.ts'
 import { FileSystem } from '../../io/testing/file-system.ts'
 import { decodeRecord, encodeRecord } from '../../wire/on-disk.ts'
-import { toProducers } from '../producers/producer-table.ts'
+import { toProducers } from '../producers/producer-schema.ts'
 import {
   type CheckpointTable,
   checkpointEntry,

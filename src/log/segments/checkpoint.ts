@@ -18,14 +18,14 @@ import {
 } from '../../wire/messages/schema.ts'
 import { onDisk } from '../../wire/on-disk.ts'
 import { loadWhole, saveWhole } from '../disk/whole-file.ts'
-import { producerTable } from '../producers/producer-table.ts'
+import { producerSchema } from '../producers/producer-schema.ts'
 import type { AbortedRange } from '../producers/transactions.ts'
 import { replicaRow } from './replica-facts.ts'
 import type { IndexPoint } from './segment-index.ts'
 
-export const holeTable = struct({ from: int64, to: int64 })
+export const holeSchema = struct({ from: int64, to: int64 })
 /** An aborted transaction. `lastOffset` is the offset of its abort marker. */
-export const abortedTable = struct({
+export const abortedSchema = struct({
   producerId: int64,
   firstOffset: int64,
   lastOffset: int64,
@@ -58,7 +58,7 @@ const progress = {
   /** The tail may have been lost to corruption; appends are refused. */
   suspect: bool,
   /** Offsets lost to corruption, in order. */
-  holes: array(holeTable),
+  holes: array(holeSchema),
 }
 
 /**
@@ -77,11 +77,11 @@ export const checkpointEntry = message({
   ...onDisk,
   body: {
     ...progress,
-    producers: array(producerTable),
+    producers: array(producerSchema),
     allProducers: bool,
     timesSettled,
     /** Transactions whose abort marker is among the batches just flushed. */
-    aborted: tagged(1, 0, array(abortedTable), []),
+    aborted: tagged(1, 0, array(abortedSchema), []),
     heldEnd: tagged(2, 0, int64, nothingHeld.heldEnd),
     heldBytes: tagged(3, 0, int64, nothingHeld.heldBytes),
     hasExactTimes: tagged(4, 0, bool, false),
@@ -94,13 +94,13 @@ export const checkpointEntry = message({
  */
 const tableRow = struct({
   ...progress,
-  producers: array(producerTable),
+  producers: array(producerSchema),
   points: array(struct({ offset: int64, position: int64, maxTimestampBefore: int64 })),
   timesSettled,
   /** True if `producers` is complete. False if this replica never received the producer state. */
   knowsProducers: tagged(1, 0, bool, true),
   /** Transactions whose abort marker is in the file. */
-  aborted: tagged(2, 0, array(abortedTable), []),
+  aborted: tagged(2, 0, array(abortedSchema), []),
   heldEnd: tagged(3, 0, int64, nothingHeld.heldEnd),
   heldBytes: tagged(4, 0, int64, nothingHeld.heldBytes),
   hasExactTimes: tagged(5, 0, bool, false),

@@ -1,6 +1,7 @@
 /**
  * Replays a replica's batches to rebuild its transactions, if its seal file is lost or was written without them.
- * `log/recovery/producer-replay.ts` does the same for the producer state. Only batch headers and markers are read.
+ * `log/crash-recovery/producer-replay.ts` does the same for the producer state. Only batch headers and markers are
+ * read.
  */
 
 import { systemCode, TidelogError } from '../../base/errors.ts'

@@ -10,7 +10,7 @@ import { encodeRecord, onDisk } from '../../wire/on-disk.ts'
 import type { JournalEntry } from '../journal/journal-entry.ts'
 import type { JournalFile } from '../journal/journal-files.ts'
 import type { EntryKind } from '../journal/journal-format.ts'
-import { producerTable, toProducers } from '../producers/producer-table.ts'
+import { producerSchema, toProducers } from '../producers/producer-schema.ts'
 import type { ProducerState } from '../producers/producers.ts'
 
 export interface ReplicaFacts {
@@ -45,7 +45,7 @@ const facts = {
   sealedEnd: int64,
   /** True if `producersAtBase` is complete. Otherwise the producer state is unknown, or an earlier entry has it. */
   knowsProducers: bool,
-  producersAtBase: array(producerTable),
+  producersAtBase: array(producerSchema),
   isRelaxed: tagged(0, 0, bool, false),
 }
 

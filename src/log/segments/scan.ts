@@ -56,7 +56,8 @@ export async function scanFile(
 ): Promise<Scan> {
   const { leaderEpoch } = replica
   const points: IndexPoint[] = []
-  let [point, isCorrupt] = [start, false]
+  let point = start
+  let isCorrupt = false
   while (point.position < Math.min(to ?? window.end, window.end) && point.offset < limit) {
     const header = await headerAt(replica, window, point.position, point.offset)
     if (header !== null && (header.baseOffset >= limit || header.maxTimestamp >= untilMs)) break
@@ -118,7 +119,8 @@ export async function pointAfterCorruptHeader(
     const position = (from + found - markAt) as Position
     const first = await headerAt(replica, window, position, null)
     from = position + 1
-    let [at, header] = [position as number, first !== null && first.baseOffset >= baseMin ? first : null]
+    let at = position as number
+    let header = first !== null && first.baseOffset >= baseMin ? first : null
     for (; first !== null && header !== null && at < known.position; ) {
       // A chain that breaks is not searched again, so the search reads the gap only once.
       from = at + 1

@@ -27,8 +27,8 @@ import {
 import { encodeRecord, onDisk } from '../../wire/on-disk.ts'
 import { readInt64, writeInt64 } from '../../wire/record-batch.ts'
 import { decodeOrThrowCorrupt, replaceFile } from '../disk/whole-file.ts'
-import { producerTable } from '../producers/producer-table.ts'
-import { abortedTable, holeTable, timesSettled } from './checkpoint.ts'
+import { producerSchema } from '../producers/producer-schema.ts'
+import { abortedSchema, holeSchema, timesSettled } from './checkpoint.ts'
 import type { FileDescriptorCache } from './descriptors.ts'
 import type { IndexPoint } from './segment-index.ts'
 
@@ -56,15 +56,15 @@ export const sealBody = message({
     leaderEpoch: int32,
     /** CRC-32C over each batch's first 21 bytes in order; these contain the batch's own CRC. */
     checksum: uint32,
-    producers: array(producerTable),
-    holes: array(holeTable),
+    producers: array(producerSchema),
+    holes: array(holeSchema),
     /** Transactions whose abort marker is in the segment, in marker order. Used for `read_committed` fetches. */
-    aborted: array(abortedTable),
+    aborted: array(abortedSchema),
     /** The first index point of each index page. */
     pages: array(struct({ offset: int64, position: int64, maxTimestampBefore: int64, points: int32, crc: uint32 })),
     timesSettled,
     /** For a replica: the producer state at the segment's base offset. Null if this node does not know it. */
-    producersAtBase: tagged(1, 0, nullableArray(producerTable), null),
+    producersAtBase: tagged(1, 0, nullableArray(producerSchema), null),
     /** True if `producers` is complete. A replica may lack the producer state. */
     knowsProducers: tagged(2, 0, bool, true),
     /**

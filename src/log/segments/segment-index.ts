@@ -25,7 +25,10 @@ export interface BatchBoundary {
 }
 
 /** A point is three numbers in an array, in this order. An object for each would take three times the memory. */
-const [offsetAt, positionAt, timestampAt, fields] = [0, 1, 2, 3]
+const offsetAt = 0
+const positionAt = 1
+const timestampAt = 2
+const fields = 3
 /** The budget does not count an index's first and last point, which thinning cannot remove. */
 const pointsMin = 2
 const spacingBytesMin = 256

@@ -17,8 +17,8 @@ import { invariant } from '../../base/invariant.ts'
 import { peekRope } from '../../base/rope.ts'
 import { transactionPart } from '../../wire/control-batch.ts'
 import { batchUnsummedBytes, hasExactTime, transactionalBit } from '../../wire/record-batch.ts'
-import { toProducers } from '../producers/producer-table.ts'
-import { expireProducers, isExpired, type ProducerTable, unexpired } from '../producers/producers.ts'
+import { toProducers } from '../producers/producer-schema.ts'
+import { expireProducers, isExpired, type ProducerStates, unexpired } from '../producers/producers.ts'
 import {
   type AbortedRange,
   noneKnown,
@@ -83,7 +83,7 @@ export class SegmentReplica {
    * The producer state as of the end of the file, which checkpoints and the seal file save. Null if it is unknown, and
    * once the seal file has it.
    */
-  producers: ProducerTable | null
+  producers: ProducerStates | null
   #aborted: AbortedRange[] = []
   #abortedInBudget = 0
   /** Transaction state up to the newest batch. Null while the replica has no transactions. */
@@ -151,7 +151,7 @@ export class SegmentReplica {
     path: string
     descriptors: FileDescriptorCache
     indexIntervalBytes: number
-    producers: ProducerTable | null
+    producers: ProducerStates | null
     progress?: Progress
     points?: Iterable<IndexPoint>
     aborted?: readonly AbortedRange[]

@@ -13,7 +13,7 @@ import { Gate, rest, until } from '../testing/journal.ts'
 import {
   Chain,
   type NodeOptions,
-  smallStore,
+  smallManager,
   storedAt,
   type TestBatch,
   TestPartition,
@@ -24,10 +24,10 @@ import { SealFile } from './seal-file.ts'
 import type { IndexPoint } from './segment-index.ts'
 import type { SegmentReplica } from './segment-replica.ts'
 
-const journal = { ...smallStore.journal, fileBytes: 4 << 20, bytesMax: 64 << 20, groupBytesMax: 1 << 20 }
+const journal = { ...smallManager.journal, fileBytes: 4 << 20, bytesMax: 64 << 20, groupBytesMax: 1 << 20 }
 const roomy = { settings: { journal, cacheBytes: 16 << 20 } }
 /** Its indexes may have 20 points, and it fills an index at once only in a segment of up to 10 KB. */
-const cramped = { settings: { journal, cacheBytes: 8 * 20 * 24, flush: { ...smallStore.flush, runBytes: 10_000 } } }
+const cramped = { settings: { journal, cacheBytes: 8 * 20 * 24, flush: { ...smallManager.flush, runBytes: 10_000 } } }
 
 /** One record each, with its offset as its timestamp. All are longer than the index interval, and of one size. */
 const draftsOf = (count: number, fill = 400) =>
@@ -47,7 +47,7 @@ async function written(drafts: readonly TestBatch[], options: NodeOptions) {
   await t.acknowledged(drafts.at(-1) as TestBatch)
   await t.log.flush.flushNext(Number.POSITIVE_INFINITY)
   await t.settled()
-  t.store.cache.makeRoom(1 << 30)
+  t.logManager.cache.makeRoom(1 << 30)
   const restart = (from: TestPartition) => TestPartition.open(from.disk.kill(diskOptions), t.chain, options)
   const bytesReadBy = async (work: () => Promise<unknown>) => {
     const before = counts.readBytes
@@ -201,7 +201,7 @@ describe('the index file (.seal) of a segment that has only a sparse index in me
     gate.open()
     await filled(t)
     assert.deepEqual(await sealedPoints(t), densePoints(3000, size))
-    assert.deepEqual([t.store.descriptors.memory.indexes.bytes, await fetch(t, 2345, 1)], [0, 2346])
+    assert.deepEqual([t.logManager.descriptors.memory.indexes.bytes, await fetch(t, 2345, 1)], [0, 2346])
   })
 
   it('gets its dense index from one read of the segment', async () => {
@@ -268,8 +268,8 @@ it('cached summaries of sealed segments stay within their memory budget, however
     await t.acknowledged(testBatch())
   }
   await t.flush()
-  t.store.cache.makeRoom(1 << 30)
-  const { summaries } = t.store.descriptors.memory
+  t.logManager.cache.makeRoom(1 << 30)
+  const { summaries } = t.logManager.descriptors.memory
   for (const round of [0, 1]) assert.equal((await t.readAll()).batches.length, 13, `round ${round}`)
   assert.deepEqual(
     t.log.replicas.map(replica => Number(summaries.get(replica) !== undefined)).join(''),
@@ -280,7 +280,8 @@ it('cached summaries of sealed segments stay within their memory budget, however
 })
 
 it('consumers of several sealed segments read each summary once, although its producers exceed the budget', async context => {
-  const [segments, producers] = [4, 30]
+  const segments = 4
+  const producers = 30
   const { t: before, restart } = await written(draftsOf(1), { settings: { journal, cacheBytes: 8 * 20_000 } })
   for (let sequence = 0; sequence < segments; sequence++) {
     await before.roll()
@@ -299,6 +300,6 @@ it('consumers of several sealed segments read each summary once, although its pr
     }
   }
   assert.equal(opens.callCount(), segments)
-  assert.ok(t.store.descriptors.memory.summaries.bytes <= 20_000)
+  assert.ok(t.logManager.descriptors.memory.summaries.bytes <= 20_000)
   for (const replica of sealed) assert.equal((await replica.seal()).body.producers.length, producers)
 })

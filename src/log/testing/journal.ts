@@ -187,7 +187,7 @@ export async function readJournal(disk: MemoryDisk, options: JournalOptions = {}
   return { found, entries, damage, end }
 }
 
-/** A journal on a disk, opened as the log store does it. */
+/** A journal on a disk, opened as the log manager does it. */
 export async function openJournal(disk: MemoryDisk, options: JournalOptions = {}): Promise<OpenedJournal> {
   const clock = options.clock ?? new ManualClock()
   const settings = { ...smallJournal, ...options.settings }

@@ -13,9 +13,9 @@ import { type BatchHeader, readBatchHeader } from '../../wire/record-batch.ts'
 import { folderOfPartition } from '../disk/paths.ts'
 import { DurableWriteTracker } from '../durable-write-tracker.ts'
 import type { LogEvent } from '../log-hooks.ts'
-import { LogStore, type LogStoreSettings } from '../log-store.ts'
+import { LogManager, type LogManagerSettings } from '../log-manager.ts'
 import { PartitionLog, type ReadRequest } from '../partition-log.ts'
-import { checkBatch, tableOf, type Verdict } from '../producers/producers.ts'
+import { byProducerId, checkBatch, type Verdict } from '../producers/producers.ts'
 import type { SegmentRead } from '../reading/read.ts'
 import { appendToReplica, dropReplica, openReplica, sealReplica } from '../replicas.ts'
 import type { BatchInMemory, ReplicaRecord, SegmentReplica } from '../segments/segment-replica.ts'
@@ -23,7 +23,7 @@ import { identity, seededRandom, turn, until } from './journal.ts'
 
 export const topicId = '11112222333344445555666677778888' as TopicId
 
-export const smallStore: LogStoreSettings = {
+export const smallManager: LogManagerSettings = {
   journal: {
     fileBytes: 16_384,
     firstFileBytes: 16_384,
@@ -102,12 +102,12 @@ export class TestWrites {
   #count = 0
   readonly #waiting: { readonly write: number; readonly done: () => void }[] = []
 
-  constructor(store: LogStore) {
+  constructor(logManager: LogManager) {
     this.order = new DurableWriteTracker(
       write => this.#settle(write),
       ({ write }) => this.#settle(write),
     )
-    store.onCommitted = () => this.order.tell()
+    logManager.onCommitted = () => this.order.tell()
   }
 
   next(done: () => void = () => {}): number {
@@ -146,30 +146,33 @@ export function testBatch(draft: BatchDraft = {}): TestBatch {
 }
 
 /** A disk's log, of which partitions take their parts. */
-export interface OpenStore {
+export interface OpenLogManager {
   readonly disk: MemoryDisk
   readonly clock: ManualClock
-  readonly store: LogStore
+  readonly logManager: LogManager
   readonly writes: TestWrites
   readonly reports: LogEvent[]
   readonly failures: Error[]
 }
 
-export async function openStore(disk: MemoryDisk, settings: Partial<LogStoreSettings> = {}): Promise<OpenStore> {
+export async function openLogManager(
+  disk: MemoryDisk,
+  settings: Partial<LogManagerSettings> = {},
+): Promise<OpenLogManager> {
   const clock = new ManualClock()
   const reports: LogEvent[] = []
   const failures: Error[] = []
-  const store = await LogStore.open(
+  const logManager = await LogManager.open(
     { disk, clock, random: seededRandom(disk.operations + 1) },
     identity,
-    { ...smallStore, ...settings },
+    { ...smallManager, ...settings },
     {
       report: event => void reports.push(event),
       fail: error => void failures.push(error),
       saveMetadata: async () => {},
     },
   )
-  return { disk, clock, store, writes: new TestWrites(store), reports, failures }
+  return { disk, clock, logManager, writes: new TestWrites(logManager), reports, failures }
 }
 
 export interface PartitionOptions {
@@ -178,24 +181,28 @@ export interface PartitionOptions {
 }
 
 export interface NodeOptions extends PartitionOptions {
-  readonly settings?: Partial<LogStoreSettings>
+  readonly settings?: Partial<LogManagerSettings>
 }
 
 /** A partition's log and those who decide about it. */
 export class TestPartition {
   readonly disk: MemoryDisk
   readonly clock: ManualClock
-  readonly store: LogStore
+  readonly logManager: LogManager
   readonly reports: LogEvent[]
   readonly failures: Error[]
   readonly chain: Chain
   readonly log: PartitionLog
   readonly #writes: TestWrites
 
-  private constructor({ disk, clock, store, reports, failures, writes }: OpenStore, chain: Chain, log: PartitionLog) {
+  private constructor(
+    { disk, clock, logManager, reports, failures, writes }: OpenLogManager,
+    chain: Chain,
+    log: PartitionLog,
+  ) {
     this.disk = disk
     this.clock = clock
-    this.store = store
+    this.logManager = logManager
     this.reports = reports
     this.failures = failures
     this.chain = chain
@@ -205,11 +212,11 @@ export class TestPartition {
 
   /** The only partition of a disk, which flushes when it is told to. */
   static async open(disk: MemoryDisk, chain = new Chain(), options: NodeOptions = {}): Promise<TestPartition> {
-    const opened = await openStore(disk, options.settings)
+    const opened = await openLogManager(disk, options.settings)
     // Two would be in each other's way: a test flushes by itself, or lets the flusher do it.
-    opened.store.flusher.kick = () => {}
+    opened.logManager.flusher.kick = () => {}
     const partition = await TestPartition.recover(opened, chain, options)
-    opened.store.endRecovery()
+    opened.logManager.endRecovery()
     return partition
   }
 
@@ -217,12 +224,12 @@ export class TestPartition {
     return TestPartition.open(new MemoryDisk(disk), new Chain(), options)
   }
 
-  static async recover(opened: OpenStore, chain: Chain, options: PartitionOptions = {}): Promise<TestPartition> {
+  static async recover(opened: OpenLogManager, chain: Chain, options: PartitionOptions = {}): Promise<TestPartition> {
     const { index = 0, isRelaxed = false } = options
     let isRecovered = false
     const log = await PartitionLog.recover(
       {
-        store: opened.store,
+        logManager: opened.logManager,
         topicId,
         index,
         indexIntervalBytes: () => 300,
@@ -316,7 +323,7 @@ export class TestPartition {
   }
 
   check({ header }: TestBatch): Verdict {
-    return checkBatch(tableOf(this.log.producersOf(this.open) ?? []), header, null)
+    return checkBatch(byProducerId(this.log.producersOf(this.open) ?? []), header, null)
   }
 
   /** All batches from the log start on, with where reads said that something is lost. */
@@ -354,10 +361,10 @@ export class TestPartition {
 
   /** Lets the flusher do what it finds to do: seals, runs that are long enough, the journal's old files. */
   async letFlusherRun(): Promise<void> {
-    const flusher: { kick?: () => void } = this.store.flusher
+    const flusher: { kick?: () => void } = this.logManager.flusher
     const { kick } = flusher
     delete flusher.kick
-    this.store.flusher.kick()
+    this.logManager.flusher.kick()
     for (let i = 0; i < 60; i++) await turn()
     if (kick !== undefined) flusher.kick = kick
     await this.settled()
@@ -365,14 +372,14 @@ export class TestPartition {
 
   /** Checkpoints are on their way into the journal after a flush. */
   async settled(): Promise<void> {
-    this.store.journal.writeRiders()
-    const { journal } = this.store
+    this.logManager.journal.writeRiders()
+    const { journal } = this.logManager
     await until(() => journal.durableThrough === journal.nextGroupSeq - 1, 'the journal at rest')
     for (let i = 0; i < 10; i++) await turn()
   }
 
   async close(): Promise<void> {
-    await this.store.close()
+    await this.logManager.close()
   }
 
   /** The next process, after a kill with nothing in flight. */
@@ -384,12 +391,12 @@ export class TestPartition {
 
 /** Makes the journal forget what the segment files have, as a long life does. */
 export async function trimmed(t: TestPartition): Promise<void> {
-  for (const file of t.store.files.live) file.pins = 0
+  for (const file of t.logManager.files.live) file.pins = 0
   for (let i = 0; i < 6; i++) {
-    const { durableThrough } = t.store.journal
+    const { durableThrough } = t.logManager.journal
     for (let j = 0; j < 8; j++) {
       const body = Buffer.alloc(2000)
-      t.store.journal.append({
+      t.logManager.journal.append({
         kind: 4,
         segmentId: 0,
         base: 0,
@@ -400,11 +407,11 @@ export async function trimmed(t: TestPartition): Promise<void> {
         durable() {},
       })
     }
-    await until(() => t.store.journal.durableThrough > durableThrough)
+    await until(() => t.logManager.journal.durableThrough > durableThrough)
     await t.settled()
   }
   await t.letFlusherRun()
-  assert.ok((t.store.files.live[0]?.seq ?? 0) > 2, 'the first files are gone')
+  assert.ok((t.logManager.files.live[0]?.seq ?? 0) > 2, 'the first files are gone')
 }
 
 /** A batch as it is stored: with its offset and the epoch. */

@@ -6,7 +6,7 @@ import { MemoryDisk } from '../../io/testing/disk.ts'
 import { readBatchHeader } from '../../wire/record-batch.ts'
 import { folderOfPartition } from '../disk/paths.ts'
 import type { LogEvent } from '../log-hooks.ts'
-import type { LogStore, LogStoreSettings } from '../log-store.ts'
+import type { LogManager, LogManagerSettings } from '../log-manager.ts'
 import { PartitionLog } from '../partition-log.ts'
 import { noHistory, type ProducerState } from '../producers/producers.ts'
 import {
@@ -20,19 +20,19 @@ import {
 } from '../replicas.ts'
 import type { SegmentReplica } from '../segments/segment-replica.ts'
 import { rest, until } from './journal.ts'
-import { type OpenStore, openStore, smallStore, type TestBatch, testBatch, topicId } from './log.ts'
+import { type OpenLogManager, openLogManager, smallManager, type TestBatch, testBatch, topicId } from './log.ts'
 
 export const producer: ProducerState = { producerId: 7, epoch: 0, seenAtMs: 1, batches: [], ...noHistory }
 
 /** A partition of which this disk holds copies, as the chain's core of a member of a cluster would write them. */
 export class Copies {
-  readonly #opened: OpenStore
+  readonly #opened: OpenLogManager
   readonly log: PartitionLog
   committed = Number.POSITIVE_INFINITY
   /** Segments of which nothing is committed. */
   readonly stuck = new Set<number>()
 
-  private constructor(opened: OpenStore, log: PartitionLog) {
+  private constructor(opened: OpenLogManager, log: PartitionLog) {
     this.#opened = opened
     this.log = log
   }
@@ -40,16 +40,19 @@ export class Copies {
   /** `committedAtStart`: null where nobody knows it before the node has heard of others. */
   static async open(
     disk = new MemoryDisk({}),
-    settings: Partial<LogStoreSettings> = {},
+    settings: Partial<LogManagerSettings> = {},
     committedAtStart: number | null = null,
   ): Promise<Copies> {
-    const opened = await openStore(disk, { journal: { ...smallStore.journal, recordsReplicas: true }, ...settings })
-    const { store, writes } = opened
-    store.flusher.kick = () => {}
+    const opened = await openLogManager(disk, {
+      journal: { ...smallManager.journal, recordsReplicas: true },
+      ...settings,
+    })
+    const { logManager, writes } = opened
+    logManager.flusher.kick = () => {}
     let self: Copies | null = null
     const log = await PartitionLog.recover(
       {
-        store,
+        logManager,
         topicId,
         index: 0,
         indexIntervalBytes: () => 300,
@@ -61,7 +64,7 @@ export class Copies {
           return committed === null ? null : (Math.min(segment.durableEnd, committed) as Offset)
         },
       },
-      store.findings.foundReplicas().map(replica => ({
+      logManager.findings.foundReplicas().map(replica => ({
         id: replica.id,
         base: replica.base,
         end: replica.sealedEnd,
@@ -75,13 +78,13 @@ export class Copies {
       0 as Offset,
       new Set(await disk.list(folderOfPartition(topicId, 0))),
     )
-    store.endRecovery()
+    logManager.endRecovery()
     self = new Copies(opened, log)
     return self
   }
 
-  get store(): LogStore {
-    return this.#opened.store
+  get logManager(): LogManager {
+    return this.#opened.logManager
   }
 
   get damage(): LogEvent[] {
@@ -156,19 +159,19 @@ export class Copies {
   async flush(): Promise<void> {
     await this.settled()
     while (await this.log.flush.flushNext(1 << 20));
-    this.store.journal.writeRiders()
+    this.logManager.journal.writeRiders()
     await rest()
   }
 
   /** Lets the flusher do what it finds to do, until it rests. */
   async letFlusherRun(): Promise<void> {
-    const { flusher } = this.store
+    const { flusher } = this.logManager
     const { kick } = flusher
     delete (flusher as { kick?: unknown }).kick
     flusher.kick()
     await rest(60)
     flusher.kick = kick
-    this.store.journal.writeRiders()
+    this.logManager.journal.writeRiders()
     await rest()
   }
 

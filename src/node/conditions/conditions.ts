@@ -12,10 +12,10 @@ import type { Chain } from '../../chain/core.ts'
 import type { Peer } from '../../chain/messages.ts'
 import type { Throughput } from '../../cluster/control/load-reports.ts'
 import {
-  cutLinks,
-  type Links,
+  cutPaths,
   nodesWith,
   overloadedNodes,
+  type Paths,
   peersWith,
   type Symptom,
   sickNodes,
@@ -27,7 +27,7 @@ import type { Clock } from '../../io/clock.ts'
 import type { RaftSettings } from '../../raft/events.ts'
 import { isVoter, type Membership } from '../../raft/membership.ts'
 import type { Message } from '../../raft/messages.ts'
-import { LinkHistory } from './link-history.ts'
+import { PathHistory } from './path-history.ts'
 import { memoryMs, RecentDelays } from './recent-delays.ts'
 import { RelapseBackoff } from './relapse-backoff.ts'
 import { SymptomMonitor, sampleMs } from './symptom-monitor.ts'
@@ -74,7 +74,7 @@ export class ClusterConditions {
   sick: ReadonlySet<NodeId> = new Set()
   readonly #node: ObservedNode
   readonly #monitor = new SymptomMonitor()
-  readonly #links = new LinkHistory()
+  readonly #paths = new PathHistory()
   readonly #delays = new RecentDelays()
   readonly #reports = new Map<NodeId, ConditionReport & { readonly atMs: number }>()
   /** The bytes per second that each node has reported to this controller. */
@@ -85,7 +85,7 @@ export class ClusterConditions {
   /** The disk with which each node is registered, and until when symptoms of the node are ignored. */
   readonly #disks = new Map<NodeId, { readonly diskId: DiskId; readonly staleUntilMs: number }>()
   #relapsing: readonly NodeId[] = []
-  #cuts: Links = new Map()
+  #cuts: Paths = new Map()
   readonly #heartbeats = new Map<NodeId, { incarnation: number; term: number; atMs: number }>()
   #granted = { ...calm, atMs: 0 }
   #awaitsDns = false
@@ -166,7 +166,8 @@ export class ClusterConditions {
     const follower = type === 'heartbeat' ? this.#node.peer : type === 'heartbeatAck' ? from : null
     if (follower === null || !isVoter(membership, follower)) return
     const { nodeId, incarnation } = from
-    const [last, atMs] = [this.#heartbeats.get(nodeId), this.#nowMs]
+    const last = this.#heartbeats.get(nodeId)
+    const atMs = this.#nowMs
     this.#heartbeats.set(nodeId, { incarnation, term, atMs })
     // A stalled controller responds in the next term. Across more terms, both may have been followers.
     if (last?.incarnation === incarnation && (term === last.term || term === last.term + 1) && !this.isSick(nodeId))
@@ -214,7 +215,8 @@ export class ClusterConditions {
 
   /** Forgets what is known about a node that has been replaced or removed. */
   #checkDisk(nodeId: NodeId): void {
-    const [known, diskId] = [this.#disks.get(nodeId), this.#node.metadata.nodes.get(nodeId)?.diskId]
+    const known = this.#disks.get(nodeId)
+    const diskId = this.#node.metadata.nodes.get(nodeId)?.diskId
     if (known?.diskId === diskId) return
     const staleUntilMs = known === undefined ? 0 : this.#nowMs + staleReportMs * this.slowdown
     if (diskId === undefined) this.#disks.delete(nodeId)
@@ -222,7 +224,7 @@ export class ClusterConditions {
     if (known === undefined) return
     for (const table of [this.#quietTimes, this.#dropOutTimes, this.#reports, this.#traffic]) table.delete(nodeId)
     this.#monitor.forget(nodeId)
-    this.#links.forget(nodeId)
+    this.#paths.forget(nodeId)
     this.all = this.#withoutStale(this.all)
     this.#judge(this.#nowMs)
   }
@@ -268,9 +270,9 @@ export class ClusterConditions {
     else {
       const slowdowns = Array.from(this.#reports, ([nodeId, { slowdown }]) => (this.isSick(nodeId) ? 1 : slowdown))
       const reported = [...this.#reports.values()].flatMap(report => this.#withoutStale(report).symptoms)
-      const symptoms = this.#links.complete(reported, this.#node.metadata.nodes.size, nowMs)
+      const symptoms = this.#paths.complete(reported, this.#node.metadata.nodes.size, nowMs)
       const overloaded = overloadedNodes(symptoms, this.#traffic, nodesWith(this.all.symptoms, 'load'))
-      for (const nodeId of overloaded) this.#links.forget(nodeId)
+      for (const nodeId of overloaded) this.#paths.forget(nodeId)
       const loads = overloaded.map(nodeId => ({ kind: 'load', nodeId, peerId: nodeId }) as const)
       this.all = { slowdown: Math.max(granted?.slowdown ?? 1, ...slowdowns), symptoms: [...symptoms, ...loads] }
     }
@@ -289,7 +291,7 @@ export class ClusterConditions {
     const failing = new Set([...peersWith(symptoms, 'crashes', 'breaks'), ...nodesWith(symptoms, 'breaks')])
     const droppingOut = [...found].filter(nodeId => failing.has(nodeId))
     this.#relapsing = this.#waiting(this.#dropOutTimes, droppingOut, nowMs).filter(this.isSick)
-    this.#cuts = cutLinks(symptoms)
+    this.#cuts = cutPaths(symptoms)
     if (symptoms.length + before.size > 0) ports.hooks.onSymptoms?.()
   }
 

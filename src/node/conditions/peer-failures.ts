@@ -1,14 +1,14 @@
 /**
- * This node's memory of how its connections have failed. A connection that ends does not show whether the link or the
+ * This node's memory of how its connections have failed. A connection that ends does not show whether the path or the
  * peer has failed. The next connection does: after a crash, the peer has a new incarnation.
  */
 import type { NodeId } from '../../base/ids.ts'
 import type { Peer } from '../../chain/messages.ts'
 import { memoryMs } from './recent-delays.ts'
 
-/** A second failure of a link, or a second crash, within a minute is a symptom for this long. */
+/** A second failure of a path, or a second crash, within a minute is a symptom for this long. */
 const lastsMs = 10_000
-/** A restarted node loads its partitions and catches up, so for this long its slowness says nothing about its links. */
+/** A restarted node loads its partitions and catches up, so for this long its slowness says nothing about its paths. */
 const startMs = 60_000
 
 type Kind = 'breaks' | 'silences' | 'crashes'
@@ -29,9 +29,9 @@ interface History {
    * measured the stall that caused it.
    */
   fresh?: Omit<Failure, 'isAgain'> | undefined
-  link?: Failure | undefined
-  /** What `link` was before the current break, which may turn out to be a crash. */
-  linkBefore?: Failure | undefined
+  path?: Failure | undefined
+  /** What `path` was before the current break, which may turn out to be a crash. */
+  pathBefore?: Failure | undefined
   crash?: Failure
 }
 
@@ -50,7 +50,7 @@ export class PeerFailures {
     history.met = { peer, atMs: nowMs }
     if (brokenMs === undefined) return
     history.crash = { kind: 'crashes', atMs: nowMs, isAgain: follows(history.crash, brokenMs) }
-    history.link = history.linkBefore
+    history.path = history.pathBefore
     history.fresh = undefined
   }
 
@@ -60,7 +60,7 @@ export class PeerFailures {
     history.fresh = { kind, atMs }
     if (kind === 'silences') return
     history.brokenMs = atMs
-    history.linkBefore = history.link
+    history.pathBefore = history.path
   }
 
   /** Forgets a peer's failures, but not when it has started. */
@@ -76,7 +76,7 @@ export class PeerFailures {
     return met !== undefined && Math.max(self.incarnation, met.peer.incarnation) > 1 && nowMs - met.atMs < startMs
   }
 
-  /** Returns the failures that have repeated. `isExcused` says whether a new one is not the link's fault. */
+  /** Returns the failures that have repeated. `isExcused` says whether a new one is not the path's fault. */
   sample(
     nowMs: number,
     isExcused: (peerId: NodeId, atMs: number) => boolean,
@@ -86,12 +86,12 @@ export class PeerFailures {
     for (const [peerId, history] of this.#peers) {
       const { fresh, brokenMs, crash } = history
       if (fresh !== undefined && !isExcused(peerId, fresh.atMs))
-        history.link = { ...fresh, isAgain: follows(history.link, fresh.atMs) }
+        history.path = { ...fresh, isAgain: follows(history.path, fresh.atMs) }
       history.fresh = undefined
       // A peer that is down again probably has crashed again, and must be known as sick before it returns.
       const isAway = brokenMs !== undefined && isDown(peerId)
       const latest = isAway ? ({ kind: 'crashes', atMs: brokenMs, isAgain: follows(crash, brokenMs) } as const) : crash
-      for (const failure of [history.link, latest])
+      for (const failure of [history.path, latest])
         if (failure?.isAgain && nowMs - failure.atMs < lastsMs) found.push({ kind: failure.kind, peerId })
     }
     return found

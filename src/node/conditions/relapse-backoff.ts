@@ -1,7 +1,7 @@
 /**
  * Decides whether a node has been free of a fault for long enough to rely on it. A nearly full disk has space now and
- * then, and a thin link is quick while it is unused. Each time the node is used again its partitions roll, and they roll
- * once more at the relapse. So the wait doubles for a fault that returns soon.
+ * then, and a thin path is quick while it is unused. Each time the node is used again its partitions roll, and they
+ * roll once more at the relapse. So the wait doubles for a fault that returns soon.
  */
 import { nextBackoffMs } from '../../base/backoff.ts'
 

@@ -20,7 +20,7 @@ const stalledMsMin = 1500
 const lateLeasesMin = 3
 /** A peer is cut off after this many samples without a connection. A node that starts is slow to connect. */
 const cutSamples = { running: 6, starting: 20 }
-/** How many cut links and other symptoms of peers a node may report. Every grant repeats the reports of all nodes. */
+/** How many cut paths and other symptoms of peers a node may report. Every grant repeats the reports of all nodes. */
 const reportedMax = { cuts: 16, others: 8 }
 
 /** A node's replicas, or this node's own disk or process. */

@@ -9,7 +9,7 @@ import { hasLeft } from '../../cluster/departures.ts'
 import type { NodeIdentity } from '../../cluster/identity.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { noDisk } from '../../cluster/peer-records.ts'
-import { diskId, peerAddress } from '../../cluster/state/record-tables.ts'
+import { diskId, peerAddress } from '../../cluster/state/record-schemas.ts'
 import type { Disk } from '../../io/disk.ts'
 import { loadWhole, saveWhole } from '../../log/disk/whole-file.ts'
 import { array, message } from '../../wire/messages/schema.ts'
@@ -18,7 +18,7 @@ import type { PeerAddress } from '../../wire/peer-join.ts'
 import type { Node } from '../node.ts'
 
 const path = 'peers'
-const peersTable = message({
+const peersSchema = message({
   name: 'Peers',
   ...onDisk,
   versions: [0, 0],
@@ -26,7 +26,7 @@ const peersTable = message({
   body: { joiningAs: diskId, nodes: array(peerAddress) },
 })
 
-export const loadPeersFile = (disk: Disk) => loadWhole(disk, path, peersTable)
+export const loadPeersFile = (disk: Disk) => loadWhole(disk, path, peersSchema)
 
 /** Returns null if the node has never learned of nodes beyond those in its settings. */
 export async function loadKnownNodes(disk: Disk, identity: NodeIdentity): Promise<readonly PeerAddress[] | null> {
@@ -36,7 +36,7 @@ export async function loadKnownNodes(disk: Disk, identity: NodeIdentity): Promis
 }
 
 export function savePeersFile(disk: Disk, nodes: readonly PeerAddress[], joiningAs: DiskId = noDisk): Promise<void> {
-  return saveWhole(disk, path, peersTable, { joiningAs, nodes })
+  return saveWhole(disk, path, peersSchema, { joiningAs, nodes })
 }
 
 export interface PeerAddressTrackerDeps {

@@ -7,7 +7,7 @@ import { defaultLivenessSettings } from '../../cluster/control/liveness.ts'
 import { ManualClock } from '../../io/testing/clock.ts'
 import { Node } from '../node.ts'
 import type { PeerMessage } from '../peer-messages.ts'
-import type { IncarnationIdentity, NodeHooks, NodeSettings, NodeStart, NodeStore } from '../ports.ts'
+import type { DiskStorage, IncarnationIdentity, NodeHooks, NodeSettings, NodeStart } from '../ports.ts'
 import { DiskImage, type DiskRecord } from './disk-image.ts'
 
 export const testSettings: NodeSettings = {
@@ -70,7 +70,7 @@ export class LoneNode {
       clock: this.clock,
       random: new Prng(options.seed ?? 1),
       network: { send: (to: NodeId, _: unknown, message: PeerMessage) => this.sent.push({ to, message }) },
-      store: this.#store(),
+      storage: this.#storage(),
       hooks: { ...options.hooks, onHalt: (sentence: string) => this.halts.push(sentence) },
     }
     this.node = new Node(ports, {
@@ -111,7 +111,7 @@ export class LoneNode {
     else this.node.identitySaved(record.identity)
   }
 
-  #store(): NodeStore {
+  #storage(): DiskStorage {
     const write = (record: DiskRecord) => {
       this.image.apply(record)
       this.#unsynced.push(record)

@@ -43,7 +43,8 @@ function encodeBlock(bytes: Buffer): Buffer {
 
 /** `outputBytes` is the sum of the lengths in the frame's blocks. A read past the frame's end throws. */
 export function decodeLz4Frame(frame: Buffer, outputBytes: number): Buffer {
-  const [flags, sizeCode] = [frame.readUInt8(4), frame.readUInt8(5)]
+  const flags = frame.readUInt8(4)
+  const sizeCode = frame.readUInt8(5)
   if ((flags & 0xc3) !== 0x40 || (sizeCode & 0xcf) !== 0x40) throw new Error('its frame descriptor is not supported')
   const [isIndependent, hasBlockChecksums, hasSize, hasChecksum] = [0x20, 0x10, 0x08, 0x04].map(
     bit => (flags & bit) !== 0,

@@ -16,7 +16,8 @@ export function findMatches(block: Buffer, onMatch: OnMatch): number {
   // A small block uses a part of the table, which is quicker to clear.
   const hashBits = Math.min(32 - Math.clz32(block.length), hashBitsMax)
   positions.fill(0, 0, 1 << hashBits)
-  const [startMax, endMax] = [block.length - 12, block.length - 5]
+  const startMax = block.length - 12
+  const endMax = block.length - 5
   let from = 0
   for (let at = 1; at < startMax; ) {
     const word = view.getInt32(at, true)

@@ -2,7 +2,9 @@
 import { findMatches, Output } from './matches.ts'
 
 /** The low two bits of a tag. A match's kind says how many bytes its distance has. */
-const [literal, match1, match2] = [0, 1, 2]
+const literal = 0
+const match1 = 1
+const match2 = 2
 
 /** Takes at most 64 KiB. */
 export function encodeSnappyBlock(bytes: Buffer): Buffer {

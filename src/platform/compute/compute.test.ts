@@ -69,7 +69,8 @@ describe('the worker thread for compaction', () => {
     const compute = new CpuWorkerThreads(nodeClock)
     const shared = Buffer.from(new SharedArrayBuffer(batch.length))
     batch.copy(shared)
-    const [one, other] = [compute.fileSum(), compute.fileSum()]
+    const one = compute.fileSum()
+    const other = compute.fileSum()
     assert.equal((await one.add({ file, position: 0, bytes: shared })).bytes, batch.length)
     shared[batch.length - 1] = 1
     await assert.rejects(other.add({ file, position: 0, bytes: shared }), { code: 'CORRUPT' })

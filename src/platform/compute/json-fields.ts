@@ -40,9 +40,11 @@ export function textOf(field: Buffer): string {
 export function meets(json: Buffer, { field: paths, operator, operand }: FieldCondition): boolean {
   const field = fieldIn(json, paths)
   if (field === null) return false
-  const [text, isString] = [textOf(field), field[0] === quote]
+  const text = textOf(field)
+  const isString = field[0] === quote
   if (operator === '~') return text.toLowerCase().includes(operand.toLowerCase())
-  const [found, wanted] = [numberIn(text), numberIn(operand.trim().replace(/^\+(?=\d)/, ''))]
+  const found = numberIn(text)
+  const wanted = numberIn(operand.trim().replace(/^\+(?=\d)/, ''))
   // A string may hold a number, as Protobuf's 64-bit integers do. But the id "007" does not equal 7.
   if (operator === '=')
     return text === operand || (!isString && found !== null && wanted !== null && found >= wanted && found <= wanted)

@@ -6,9 +6,16 @@ import { scanRecords } from './record-scan.ts'
 
 function jobOf(drafts: readonly RecordDraft[], more: Partial<ScanJob> = {}): ScanJob {
   return {
-    ...{ batches: buildBatch(drafts), from: 0, to: drafts.length, isBackward: false, transactions: new Map() },
-    ...{ filter: { search: null, hidesAborted: false }, output: { as: 'previews', fieldBytesMax: 1_024 } },
-    ...{ recordsMax: 100, bytesMax: 1 << 20, ...more },
+    batches: buildBatch(drafts),
+    from: 0,
+    to: drafts.length,
+    isBackward: false,
+    transactions: new Map(),
+    filter: { search: null, hidesAborted: false },
+    output: { as: 'previews', fieldBytesMax: 1_024 },
+    recordsMax: 100,
+    bytesMax: 1 << 20,
+    ...more,
   } as ScanJob
 }
 

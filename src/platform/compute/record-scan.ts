@@ -184,7 +184,8 @@ class RecordScan {
     // limit is `headersMax` for each record.
     const reader = new WireReader(ropeOf(plain), plain.length)
     let starts: number[] = []
-    let [previous, isFirst] = [-1, true]
+    let previous = -1
+    let isFirst = true
     for (let i = 0; i < header.recordCount; i++) {
       const start = reader.position
       const record = readRecord(reader, header, headersMax)

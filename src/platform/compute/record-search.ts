@@ -23,7 +23,9 @@ const instructionsMax = 10_000
  * is a match.
  */
 const locatedBytesMax = 64 * 1024
-const [beforeChars, matchChars, afterChars] = [40, 200, 160]
+const beforeChars = 40
+const matchChars = 200
+const afterChars = 160
 const unlocated: Excerpt = { before: '', text: '', after: '' }
 
 /** Returns an error message instead if the search is not valid. */
@@ -42,7 +44,8 @@ function textFinder({ text, matchesCase }: Search): Finder {
     excerpt(field) {
       const found = pattern.exec(field.toString('latin1'))
       if (found === null) return unlocated
-      const [start, end] = [found.index, found.index + found[0].length]
+      const start = found.index
+      const end = found.index + found[0].length
       // A character has at most four bytes, so any character that these slices split is removed by `shortened`.
       const before = field.toString('utf8', Math.max(start - 4 * (beforeChars + 1), 0), start)
       return shortened(
@@ -98,7 +101,8 @@ function patternFinder({ text, matchesCase }: Search): Finder | string {
       const whole = field.toString()
       const matcher = pattern.matcher(whole)
       if (!matcher.find()) return unlocated
-      const [start, end] = [matcher.start(), matcher.end()]
+      const start = matcher.start()
+      const end = matcher.end()
       return shortened(whole.slice(0, start), whole.slice(start, end), whole.slice(end))
     },
   }

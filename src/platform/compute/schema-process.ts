@@ -150,7 +150,8 @@ class JobProcess<Jobs extends AnyJobs<Jobs>> {
   async #run(child: ChildProcess, name: keyof Jobs, job: unknown): Promise<unknown> {
     const clock = this.#clock
     const { does, subject, cpuMsMax, waitMsMax } = this.#kind
-    const [replied, untilMs] = [this.#nextEvent(), clock.monotonicMs() + waitMsMax]
+    const replied = this.#nextEvent()
+    const untilMs = clock.monotonicMs() + waitMsMax
     // A failure to send shows as the child's exit.
     child.send({ name, job }, () => {})
     let event = await within(clock, checkMs, replied)

@@ -27,7 +27,8 @@ const [heapMibMax = 0, jobMsMax = 0] = process.argv.slice(2).map(Number)
 const reply = (message: Reply) => process.send?.(message)
 
 const checkGarbage = limitChild(heapMibMax)
-const [script, context] = [new Script('work()'), createContext({})]
+const script = new Script('work()')
+const context = createContext({})
 process.on('message', ({ name, job }: { name: keyof Jobs; job: never }) => {
   try {
     // The timeout matters if the broker is killed, and cannot end an endless job.

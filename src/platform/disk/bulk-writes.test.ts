@@ -65,7 +65,8 @@ describeBothWays('large writes', calls => {
   it('go through the page cache if another file was read recently', { skip }, async () => {
     await using dir = await tempDir()
     const disk = nodeDisk(dir.path, { calls, readersGoneMs: 60_000 })
-    const [read, written] = [await disk.open('read', 'create'), await disk.open('written', 'create')]
+    const read = await disk.open('read', 'create')
+    const written = await disk.open('written', 'create')
     await read.write([Buffer.alloc(100_000)], 0)
     await read.read(Buffer.alloc(100_000), 0)
     await written.write([Buffer.alloc(4 * mib)], 0)

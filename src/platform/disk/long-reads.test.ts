@@ -31,7 +31,8 @@ it('a large file read is split into 256 KiB reads while synced writes are going 
     const disk = nodeDisk(dir.path, {
       threadReads: () => ({ read: readByThread, view: memory => Buffer.alloc(memory.length) }),
     })
-    const [segment, journal] = [await disk.open('segment', 'create'), await disk.open('journal', 'create')]
+    const segment = await disk.open('segment', 'create')
+    const journal = await disk.open('journal', 'create')
     const bytes = new Prng(1).bytes(900 * kib)
     await segment.write([bytes], 0)
     const target = Buffer.alloc(1000 * kib)

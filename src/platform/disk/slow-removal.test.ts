@@ -31,7 +31,8 @@ it('large files are removed one at a time, and a small file does not wait for th
   skip: process.platform === 'win32',
 }, async () => {
   await using dir = await tempDir()
-  const [gone, steps]: [string[], string[]] = [[], []]
+  const gone: string[] = []
+  const steps: string[] = []
   // The long ones rest after each step until the short one is gone, so that it needs no luck to come before their end.
   const isShortLeft = () => !gone.includes('short')
   const remove = async (name: string, bytes: number) => {

@@ -31,7 +31,8 @@ it('the native add-on computes checksums and verifies batches with the same resu
   const lengths = [...Array(2400).keys(), ...Array.from({ length: 10 }, () => prng.between(0, 2 << 20))]
   for (const length of lengths) {
     const from = prng.between(0, 100)
-    const [some, previous] = [bytes.subarray(from, from + length), prng.between(0, 2 ** 32)]
+    const some = bytes.subarray(from, from + length)
+    const previous = prng.between(0, 2 ** 32)
     for (const sum of [crc32c, threeWay])
       assert.equal(sum(some, previous), crc32cShort(some, previous), `${length} bytes`)
   }

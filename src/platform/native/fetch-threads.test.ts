@@ -36,7 +36,8 @@ describe('the fetch threads', { skip }, () => {
   const batches = Array.from({ length: 256 }, (_, baseOffset) =>
     buildBatch([{ value }], { baseOffset, leaderEpoch: 3 }),
   )
-  const [content, batchBytes] = [Buffer.concat(batches), batches[0]!.length]
+  const content = Buffer.concat(batches)
+  const batchBytes = batches[0]!.length
   const from = (base: number) => ({ base: offset(base), leaderEpoch: 3 })
   const pool = new BufferPool(16 * mib, true)
 
@@ -92,7 +93,9 @@ describe('the fetch threads', { skip }, () => {
       if (flipped < bytes.length) bytes[flipped]! ^= 1 << prng.between(0, 8)
       writeFileSync(path, bytes)
       const base = prng.between(0, 15)
-      const [position, length, limit] = [base * batchBytes, prng.between(0, mib), base + prng.between(0, 20)]
+      const position = base * batchBytes
+      const length = prng.between(0, mib)
+      const limit = base + prng.between(0, 20)
       const inPlace = block.subarray(position % 4096).subarray(0, length)
       const own = Buffer.allocUnsafeSlow(length)
       const buffers = prng.pick([[own], [own, block], [inPlace, block], [own, block.subarray(1)]] as const)
@@ -110,10 +113,12 @@ describe('the fetch threads', { skip }, () => {
   })
 
   it('read the file that they were given, although its descriptor is closed and reused at once', async () => {
-    const [path, other] = [join(dir.path, 'given'), join(dir.path, 'other')]
+    const path = join(dir.path, 'given')
+    const other = join(dir.path, 'other')
     writeFileSync(path, content.subarray(0, mib))
     writeFileSync(other, '')
-    const [open, reused] = [openCount(), [] as number[]]
+    const open = openCount()
+    const reused = [] as number[]
     const runs = Array.from({ length: 50 }, () => {
       const fd = openSync(path, 'r')
       const reading = reads.read(fd, [Buffer.alloc(mib)], 0, mib, from(0))

@@ -52,7 +52,8 @@ export async function loadFetchThreads(options: LoadOptions, walker: unknown): P
 
 /** The add-on throws if it lacks a thread, memory or a descriptor. The caller then does the work with Node's calls. */
 export function fetchThreadsOf(addOn: FetchThreadsAddOn, walker: unknown): FetchThreads {
-  const [readers, senders] = [addOn.pool(readersMax), addOn.pool(sendersMax)]
+  const readers = addOn.pool(readersMax)
+  const senders = addOn.pool(sendersMax)
   const sends = new Slots(sendsMax)
   const read: ThreadReads['read'] = async (
     fd,

@@ -74,7 +74,8 @@ function mergedTlsReads(room: () => Buffer | null, socket: Socket) {
   shared ??= Buffer.allocUnsafeSlow(sharedBufferBytes)
   const fallbackBuffer = shared
   let offered: Buffer | null = null
-  let [reported, filled] = [0, 0]
+  let reported = 0
+  let filled = 0
   let isDue = false
   const report = () => {
     if (offered === null || reported === filled || socket.destroyed) return

@@ -22,7 +22,8 @@ const ask = (port: number, request = '') => text(connect(port, host).end(request
 it('a TCP balancer picks nodes round-robin, skips those that refuse, and disconnects the client if all do', async () => {
   await using balancer = await TcpBalancer.open({ host, port: 0, portOption: 'port' })
   assert.equal(await ask(balancer.port), '')
-  const [a, b] = [await nodeNamed('a'), await nodeNamed('b')]
+  const a = await nodeNamed('a')
+  const b = await nodeNamed('b')
   balancer.targets = () => [a.at, b.at]
   const large = 'x'.repeat(4 << 20)
   assert.deepEqual([await ask(balancer.port, '?'), await ask(balancer.port, large)], ['b?', `a${large}`])

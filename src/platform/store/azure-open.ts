@@ -30,7 +30,8 @@ function credentialsOf({ credentials }: AzureLocation, environment: Environment,
   if (credentials === 'managed-identity') return { tokens: managedIdentity(environment, clock) }
   // `az` prints JSON by default, so a key or a token from it has quotes.
   const unquoted = (name: string) => readVariable(environment, name).replace(/^(["'])(.*)\1$/s, '$2')
-  const [key, sas] = [unquoted(keyName), unquoted(sasName)]
+  const key = unquoted(keyName)
+  const sas = unquoted(sasName)
   if (key !== '' && sas !== '') throw new TidelogError('CONFIG', `set only one of ${keyName} and ${sasName}`)
   if (key !== '') {
     if (/^[A-Za-z0-9+/]+={0,2}$/.test(key)) return { key: Buffer.from(key, 'base64') }

@@ -143,7 +143,8 @@ export class AzureStore extends HttpStore implements ObjectStore {
   }
 
   protected refusalOf(answer: StoreResponse, doing: string): TidelogError {
-    const [xml, code] = [bodyTextOf(answer), codeOf(answer)]
+    const xml = bodyTextOf(answer)
+    const code = codeOf(answer)
     // Only the detail tells a wrong key from an expired token or a wrong clock. A message's later lines are IDs.
     const [reason] = (textIn(xml, 'AuthenticationErrorDetail') ?? textIn(xml, 'Message') ?? '').split('\n')
     const shown = printable([code, reason].filter(Boolean).join(': '), this.connection.secrets)

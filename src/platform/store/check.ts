@@ -22,7 +22,7 @@ import {
   type ObjectStore,
   pagesOf,
 } from '../../io/object-store.ts'
-import { removeSoonAfterPut, whyNotAtomic } from '../../objects/journal/only-new.ts'
+import { removeSoonAfterPut, whyNotAtomic } from '../../objects/diskless/only-new.ts'
 import { type Sleep, withFewRetries } from '../../objects/retry.ts'
 import { nodeClock } from '../clock.ts'
 import { realPause } from '../real-time.ts'

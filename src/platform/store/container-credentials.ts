@@ -42,7 +42,8 @@ export function credentialsOfContainer(environment: Environment, clock: Clock): 
 }
 
 export function containerEndpointOf(environment: Environment): URL {
-  const [relative, full] = [readVariable(environment, relativeName), readVariable(environment, fullName)]
+  const relative = readVariable(environment, relativeName)
+  const full = readVariable(environment, fullName)
   if (relative !== '') {
     if (!relative.startsWith('/')) throw new TidelogError('CONFIG', `${relativeName} must begin with a slash`)
     return new URL(`http://${ecsAgent}${relative}`)

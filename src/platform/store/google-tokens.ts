@@ -115,7 +115,8 @@ function privateKeyOf(file: Fields): KeyObject {
 /** Exchanges the token of another platform, such as a Kubernetes service account's, and may then act as a service account. */
 function federation(file: Fields, serviceAt: ServiceAt, clock: Clock): Exchange {
   const source = file['credential_source'] as { file?: string; format?: { subject_token_field_name?: string } } | null
-  const [path, field] = [source?.file, source?.format?.subject_token_field_name]
+  const path = source?.file
+  const field = source?.format?.subject_token_field_name
   if (typeof path !== 'string') throw new Error('tidelog takes the token of a credential_source only from a file')
   const sts = serviceAt('token_url')
   const iam = file['service_account_impersonation_url'] ? serviceAt('service_account_impersonation_url') : null

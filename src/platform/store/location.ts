@@ -178,7 +178,8 @@ function withParameters(
 }
 
 function withEncryption(place: S3Location, given: ReadonlyMap<string, string>): S3Location | InvalidStoreLocation {
-  const [sse, key = null] = [given.get('sse'), given.get('kmsKey')]
+  const sse = given.get('sse')
+  const key = given.get('kmsKey') ?? null
   if (sse === undefined) return key === null ? place : new InvalidStoreLocation('has kmsKey= without sse=kms')
   if (sse !== 'kms') return new InvalidStoreLocation('has sse= without kms')
   if (key === null && isGoogle(place)) return new InvalidStoreLocation('has sse=kms, which needs kmsKey= at Google')

@@ -362,7 +362,8 @@ class Walk {
     const rulesOf = offered.some(({ rules }) => rules)
       ? (offset: number) => this.#entries[offset - this.#start]?.rules
       : undefined
-    const [permitted, storesCountFirst] = [prng.pick([1, 3, 1000, 1000]), prng.chance(0.3)]
+    const permitted = prng.pick([1, 3, 1000, 1000])
+    const storesCountFirst = prng.chance(0.3)
     const take = {
       member: prng.pick(members),
       countMax,

@@ -12,7 +12,7 @@
 
 import { forEachConcurrently } from '../../base/concurrently.ts'
 import { TidelogError } from '../../base/errors.ts'
-import type { Journal } from '../../cluster/journals.ts'
+import type { DisklessJournal } from '../../cluster/diskless-journals.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { decodeMetadata } from '../../cluster/snapshot.ts'
 import { folderOfShared } from '../../cluster/uploaded-segments.ts'
@@ -22,8 +22,8 @@ import { nameOf } from '../../objects/cluster-kinds.ts'
 import { listFolder, takeInventory } from '../../objects/inventory.ts'
 import {
   type ClusterId,
+  disklessJournalFolder,
   isSeal,
-  journalFolder,
   journalObjectKey,
   metadataFolder,
   parseJournalKey,
@@ -151,10 +151,10 @@ async function metadataAt(store: PointInTimeIo['store'], clusterId: ClusterId, a
  * Lists a journal's objects as of `atMs`. `unlisted` is the first number that the listing lacks, or null if the listing
  * ends at a seal or continues beyond that moment.
  */
-async function journalAt(store: PointInTimeIo['store'], clusterId: ClusterId, journal: Journal, atMs: number) {
+async function journalAt(store: PointInTimeIo['store'], clusterId: ClusterId, journal: DisklessJournal, atMs: number) {
   const { id, from } = journal
   const [numbered, shared] = await Promise.all([
-    journal.store === '' ? listFolder(store, journalFolder(clusterId, id)) : null,
+    journal.store === '' ? listFolder(store, disklessJournalFolder(clusterId, id)) : null,
     listFolder(store, spreadKey(clusterId, folderOfShared(id))),
   ])
   const objects: (readonly [string, ObjectEntry | null])[] = [

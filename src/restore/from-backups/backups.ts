@@ -97,7 +97,10 @@ export function backupOf(
   const open = chain.at(-1)?.end === null ? chain.at(-1) : undefined
   const openBase = open?.base ?? (Math.max(chain.at(-1)?.end ?? 0, logStartOffset) as Offset)
   return {
-    ...{ nextSegmentId, leaderEpoch, logStartOffset, openBase },
+    nextSegmentId,
+    leaderEpoch,
+    logStartOffset,
+    openBase,
     segments: chain.map(({ id }) => id),
     openEnd: open === undefined ? openBase : (endOf(open.id) ?? (-1 as Offset)),
     // The writer's journal has each batch before any metadata that followed its acknowledgement.

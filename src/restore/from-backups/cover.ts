@@ -108,7 +108,8 @@ export function cover<P extends Piece>(input: CoverInput<P>): (P | Gap)[] {
   offer(start, { last: null, before: null, cost: [0, 0, 0, 0, 0], ...unrestricted })
   let heldEnd = start
   for (const [i, at] of points.slice(0, -1).entries()) {
-    const [here, next] = [beginning.get(at) ?? [], points[i + 1] as number]
+    const here = beginning.get(at) ?? []
+    const next = points[i + 1] as number
     for (const piece of here) heldEnd = Math.max(heldEnd, piece.end)
     for (const path of paths.get(at)?.values() ?? []) {
       for (const piece of here) if (mayFollow(path, piece)) offer(piece.end, withPiece(path, piece, input))

@@ -52,8 +52,10 @@ function hasLaterSegment(cluster: Metadata, own: Metadata): boolean {
 }
 
 function differencesOf(own: Metadata, cluster: Metadata): string[] {
-  const [ownUsers, users] = [own.security.users, cluster.security.users]
-  const [ownAcls, acls] = [aclsOf(own), aclsOf(cluster)]
+  const ownUsers = own.security.users
+  const users = cluster.security.users
+  const ownAcls = aclsOf(own)
+  const acls = aclsOf(cluster)
   const changed = [...ownUsers].filter(([name, user]) => keysOf(user) !== keysOf(users.get(name) ?? user))
   return Object.entries({
     'has deleted the topics': deletedTopics(own, cluster),

@@ -28,13 +28,13 @@ import { backupOf, type Inventory, type Offer } from './backups.ts'
 import { rowOf } from './candidates.ts'
 
 const path = 'restored-metadata'
-const table = message({ name: 'Restored', ...onDisk, versions: [0, 0], body: { metadata: bytes } })
+const schema = message({ name: 'Restored', ...onDisk, versions: [0, 0], body: { metadata: bytes } })
 
 export const saveOwnMetadata = (disk: Disk, own: Metadata): Promise<void> =>
-  saveWhole(disk, path, table, { metadata: encodeMetadata(own) })
+  saveWhole(disk, path, schema, { metadata: encodeMetadata(own) })
 
 export async function loadOwnMetadata(disk: Disk): Promise<Metadata | null> {
-  const saved = await loadWhole(disk, path, table)
+  const saved = await loadWhole(disk, path, schema)
   return saved && decodeMetadata(saved.metadata)
 }
 
@@ -57,10 +57,12 @@ export async function inventoryOf(
   isUnsettled: boolean,
 ): Promise<Omit<Inventory, 'node'>> {
   const { node, replicas, own } = sources
-  const [now, then] = [node.metadata.partition(id), own?.partition(id) ?? null]
+  const now = node.metadata.partition(id)
+  const then = own?.partition(id) ?? null
   const endOf = (segment: SegmentId) => replicas.find(segment)?.replica.nextOffset
   const backup = own === null ? [] : [backupOf(then, own.nextSegmentId as SegmentId, node.peer.nodeId, endOf)]
-  const [offers, corrupt]: [Offer[], SegmentId[]] = [[], []]
+  const offers: Offer[] = []
+  const corrupt: SegmentId[] = []
   if (now === null) return { isUnsettled, offers, corrupt, backup }
   const listed = new Map(now.chain.map(segment => [segment.id, segment]))
   const former = new Map(isUnsettled ? then?.chain.map(segment => [segment.id, segment]) : [])
@@ -102,7 +104,10 @@ async function offerOf(
   const { open } = isListed ? { open: [] } : await replica.holding(() => replica.transactions())
   const { bytes, maxTimestamp, checksum } = summary
   return {
-    ...{ ...rowOf(segment, end), bytes, maxTimestamp, checksum },
+    ...rowOf(segment, end),
+    bytes,
+    maxTimestamp,
+    checksum,
     sealReason: isWhole && !isGivenUp(segment) ? segment.sealReason : 'forced recovery',
     endsInTransaction: !isListed && (open.length > 0 || end < replica.nextOffset),
   }

@@ -164,7 +164,8 @@ function randomHistory(prng: Prng) {
 function violationsOf(history: History, isReported: boolean): string[] {
   const { log, backups, held, deleteRetentionMs, partition } = history
   const ends = [...backups.values()].map(({ logEnd }) => logEnd)
-  const [earliest, newest] = [Math.min(...ends), Math.max(...ends)]
+  const earliest = Math.min(...ends)
+  const newest = Math.max(...ends)
   const read = history.read()
   const sameKey = (at: number, kinds: readonly Entry['kind'][], end: number) =>
     [...log.keys()].filter(i => at < i && i < end && log[i]?.key === log[at]?.key && kinds.includes(log[i]!.kind))

@@ -76,7 +76,8 @@ class Planner {
   }
 
   plan(): Plan {
-    const [open, { absent, isStateLog }] = [this.#open, this.#input]
+    const open = this.#open
+    const { absent, isStateLog } = this.#input
     // A partition that runs waits for nobody, and a node that comes later only fills its gaps.
     if (open === null) return this.#planOf(this.#layout(this.#start, true))
     if (!this.#mayClose && open.replicas.some(({ nodeId }) => absent.includes(nodeId))) return { kind: 'wait' }
@@ -127,7 +128,8 @@ class Planner {
    * replicas. It would end it too early if they have since replaced it, or if a rewrite is only on the longest.
    */
   #mustClose(start: Offset): boolean {
-    const [open, backups] = [this.#open, this.#backups]
+    const open = this.#open
+    const backups = this.#backups
     if (open === null || !this.#mayClose) return false
     if (Math.max(start, uploadedEnd(open)) > Math.max(...this.#openEnds)) return true
     return (
@@ -136,7 +138,8 @@ class Planner {
   }
 
   #layout(wanted: Offset, trustsAbsent: boolean): Layout {
-    const [partition, backups] = [this.#partition, this.#backups]
+    const partition = this.#partition
+    const backups = this.#backups
     const isClosed = this.#mustClose(wanted)
     const last = partition.chain.at(-1)
     const sealedEnd = last === undefined ? partition.logStartOffset : (last.end ?? last.base)
@@ -220,7 +223,11 @@ class Planner {
       // With its id, a disk that rejoins can still restore the segment.
       ...(keepsId ? null : { id: 0 as SegmentId, base: gap.base as Offset }),
       leaderEpoch: Math.max(previous ?? 0, around?.leaderEpoch ?? 0) as Segment['leaderEpoch'],
-      ...{ bytes: 0, checksum: 0, originId: 0 as SegmentId, replicas: [], complete: [] as NodeId[] },
+      bytes: 0,
+      checksum: 0,
+      originId: 0 as SegmentId,
+      replicas: [],
+      complete: [] as NodeId[],
       sealReason: isAccepted ? 'given up' : 'forced recovery',
     }
   }

@@ -25,7 +25,8 @@ export class RestoreReport {
     }
     const text = ({ base, end }: Range) => `offsets ${base} to ${end - 1} of ${name}`
     for (const gap of gaps) this.#note(gap.breaksPromise ? 'lost' : 'givenUp', text(gap))
-    const [first, last] = [fallbacks[0], fallbacks.at(-1)]
+    const first = fallbacks[0]
+    const last = fallbacks.at(-1)
     if (first && last) this.#note('fallbacks', text({ base: first.base, end: last.end }))
     if (command.logStartOffset < before.logStartOffset)
       this.#note('untrimmed', text({ base: command.logStartOffset, end: before.logStartOffset }))

@@ -14,7 +14,7 @@ import { noDisk } from '../../cluster/peer-records.ts'
 import type { TopicSettings } from '../../config/topic-settings.ts'
 import type { Clock } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
-import type { LogStore } from '../../log/log-store.ts'
+import type { LogManager } from '../../log/log-manager.ts'
 import type { LocalReplicas } from '../../node/local-replicas.ts'
 import type { Node } from '../../node/node.ts'
 import type { NodeProblem } from '../../wire/internal/cluster-findings.ts'
@@ -30,7 +30,7 @@ import { placeOf, Settler, type SettlerAction, type SettlerEvent, type Situation
 
 export interface SettlerDriverDeps {
   readonly clock: Clock
-  readonly store: LogStore
+  readonly logManager: LogManager
   readonly node: () => Node
   readonly others: () => { readonly ask?: AskNode } | null
   readonly replicas: LocalReplicas
@@ -66,12 +66,12 @@ export class SettlerDriver implements RestoreService {
    * records the first start from a backup, and before Raft changes its `log`.
    */
   async open(log: Node['log'], { segmentIdBefore }: NodeIdentity, isRestored: boolean): Promise<void> {
-    const { store } = this.#deps
+    const { logManager } = this.#deps
     // At the first start, a snapshot may still have the file of an earlier restore.
-    this.#own = isRestored && segmentIdBefore < 0 ? null : await loadOwnMetadata(store.io.disk)
+    this.#own = isRestored && segmentIdBefore < 0 ? null : await loadOwnMetadata(logManager.io.disk)
     if (this.#own === null && isRestored) {
       const own = metadataAtStart(log, [])
-      await store.whenRoom(() => saveOwnMetadata(store.io.disk, own))
+      await logManager.whenRoom(() => saveOwnMetadata(logManager.io.disk, own))
       this.#own = own
       this.#deps.warn(
         'this node starts from a backup: records written after the earliest backup of the cluster may be missing, and each node logs those that its own backup has. To lose the fewest, start all nodes within 10 s of each other, or the newest backup first',
@@ -138,7 +138,7 @@ export class SettlerDriver implements RestoreService {
     }
     this.#own = null
     // If the file stays, the next start finds that nothing is left to do.
-    await removeOwnMetadata(this.#deps.store.io.disk).catch(unlessTransient)
+    await removeOwnMetadata(this.#deps.logManager.io.disk).catch(unlessTransient)
   }
 
   #concerns(own: Metadata, id: PartitionId): boolean {

@@ -8,17 +8,17 @@
 import { forEachConcurrently } from '../../base/concurrently.ts'
 import { TidelogError } from '../../base/errors.ts'
 import { isDiskless, isUploaded } from '../../chain/segment.ts'
+import { closeJournal, followJournals, takeIn } from '../../cluster/diskless-journal-changes.ts'
+import type { DisklessJournal, DisklessJournalSegment } from '../../cluster/diskless-journals.ts'
 import { pendingSegments } from '../../cluster/holdings.ts'
-import { closeJournal, followJournals, takeIn } from '../../cluster/journal-changes.ts'
-import type { Journal, JournalSegment } from '../../cluster/journals.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
-import { lossLines, takeInCommands, takeOverJournal } from '../../objects/journal/takeover.ts'
+import { lossLines, takeInCommands, takeOverJournal } from '../../objects/diskless/takeover.ts'
 import type { RestoreContext } from './restore-io.ts'
 
 /** Each concurrent takeover holds a part of its journal in memory. */
 const takeoversMax = 4
 
-export const missingVolumeText = ({ store }: Journal): string =>
+export const missingVolumeText = ({ store }: DisklessJournal): string =>
   `it is on the volume ${store}, which this node does not see; start a node with that volume as --journal-store, or with --accept-data-loss if the volume is lost for good`
 
 /** Takes over all journals. Modifies `state`, and opens no segment. */
@@ -54,7 +54,7 @@ export async function takeInJournals(io: Omit<RestoreContext, 'knownOutcomes'>, 
  * Whether the partition can stay offline until a node that sees its journal's volume takes the journal over. It cannot
  * if it has lost replicated segments, because the restore must know all its records to repair it.
  */
-function canWait(state: Metadata, { partition }: JournalSegment): boolean {
+function canWait(state: Metadata, { partition }: DisklessJournalSegment): boolean {
   const chain = state.partition(partition)?.chain ?? []
   return chain.every(segment => isDiskless(segment) || isUploaded(segment) || segment.state === 'deleting')
 }

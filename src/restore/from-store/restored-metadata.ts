@@ -13,7 +13,7 @@ import { type DiskId, type NodeId, noTopicId, type Offset } from '../../base/ids
 import { withCut } from '../../chain/cuts.ts'
 import {
   isGivenUp,
-  isInJournal,
+  isInDisklessJournal,
   isUploaded,
   type Partition,
   type PartitionId,
@@ -292,9 +292,10 @@ function lossOf(
   { name, configs, replication, partitions }: Topic,
   highWatermark: (index: number) => number,
 ): TopicLoss {
-  let [restored, missing] = [0, 0]
+  let restored = 0
+  let missing = 0
   for (const [index, partition] of partitions.entries()) {
-    if (partition.chain.some(isInJournal)) {
+    if (partition.chain.some(isInDisklessJournal)) {
       restored += Math.max(0, highWatermark(index) - partition.logStartOffset)
       continue
     }

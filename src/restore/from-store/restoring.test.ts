@@ -392,7 +392,8 @@ describe('a node with an old data directory that takes over the object store', (
 
   it('may follow an earlier takeover by a node of its own cluster, but not by an unknown node', async () => {
     const { store } = await lostCluster()
-    const [first, second] = [new MemoryDisk(), new MemoryDisk()]
+    const first = new MemoryDisk()
+    const second = new MemoryDisk()
     await restoreDisk(ioOf(store, first), clusterId, null)
     const metadata = await stateOf(first)
     const io = { ...ioOf(store, second, 3), clock }
@@ -419,7 +420,8 @@ describe('a node with an old data directory that takes over the object store', (
       for (let at = 0, isOver = false; !isOver; at++) {
         const { store } = await lostCluster()
         await restoreDisk(ioOf(store, new MemoryDisk(), 2), clusterId, null)
-        let [step, other]: [number, Promise<unknown> | null] = [0, null]
+        let step: number = 0
+        let other: Promise<unknown> | null = null
         store.before = async () => {
           if (step++ !== at) return
           store.before = () => {}
@@ -442,7 +444,8 @@ describe('a node with an old data directory that takes over the object store', (
     await restoreDisk(ioOf(lost.store), clusterId, null)
     // Every claim is there before anybody looks who else has one.
     const together = 3
-    let [claims, looksNow] = [0, () => {}]
+    let claims = 0
+    let looksNow = () => {}
     const allClaim = new Promise<void>(resolve => (looksNow = resolve))
     const put = lost.store.put.bind(lost.store)
     lost.store.put = async (...asked) => {

@@ -9,7 +9,13 @@
 import { forEachConcurrently } from '../../base/concurrently.ts'
 import { TidelogError } from '../../base/errors.ts'
 import type { Offset, SegmentId } from '../../base/ids.ts'
-import { isInJournal, type PartitionId, type PartitionKey, partitionKey, type Segment } from '../../chain/segment.ts'
+import {
+  isInDisklessJournal,
+  type PartitionId,
+  type PartitionKey,
+  partitionKey,
+  type Segment,
+} from '../../chain/segment.ts'
 import { transactionTopicName } from '../../cluster/commands.ts'
 import type { Metadata } from '../../cluster/metadata.ts'
 import { pagesOf } from '../../io/object-store.ts'
@@ -85,7 +91,7 @@ const namedMax = 10
  */
 async function takeInOne(io: RestoreContext, state: Metadata, id: PartitionId): Promise<Kept> {
   const partition = state.partition(id)
-  if (partition?.chain.some(isInJournal) === true) return keptForTakeover(partition)
+  if (partition?.chain.some(isInDisklessJournal) === true) return keptForTakeover(partition)
   for (let kept = keptOf(partition as NonNullable<typeof partition>); ; ) {
     const run = await takeInRun(io, state, id, kept)
     const { best, objects } = run

@@ -21,7 +21,7 @@ import { leftBehindAdvice, type RefusedDiskError, rejoinAdvice, statelessAdvice 
 import type { Disk } from '../../io/disk.ts'
 import type { Random } from '../../io/random.ts'
 import { loadKnownNodes, savePeersFile } from '../../node/joining/known-nodes.ts'
-import type { DiskBackedNodeStore } from '../../node/node-disk.ts'
+import type { NodeDisk } from '../../node/node-disk.ts'
 import type { NodeFacts } from '../../wire/peer-handshake.ts'
 
 export async function rejoin(
@@ -64,7 +64,7 @@ export function continueAsBackup(disk: Disk, identity: NodeIdentity): Promise<No
  * an error that recommends that command. A stateless node records nothing, because it does not need its directory.
  */
 export async function noteRefusal(
-  disk: DiskBackedNodeStore | null,
+  disk: NodeDisk | null,
   identity: NodeIdentity,
   refusal: RefusedDiskError,
 ): Promise<Error> {

@@ -49,7 +49,8 @@ const readBytes = 1 << 20
 
 export async function takeBack(deps: TakeBackDeps): Promise<void> {
   const { clock, node, replicas, warn } = deps
-  const [taken, saved]: [string[], string[]] = [[], []]
+  const taken: string[] = []
+  const saved: string[] = []
   const nameOf = ({ partition }: RestoredSegment) =>
     `${node.metadata.topics.get(partition.topicId)?.name}-${partition.index}`
   const offers = replicas.restored(true).flatMap(restored => {
@@ -148,7 +149,7 @@ async function saveRecords({ disk, replicas }: TakeBackDeps, held: RestoredSegme
   await disk.remove(path)
   const file = await disk.open(path, 'create')
   try {
-    for (let [from, position] = [first, 0]; from < held.end; ) {
+    for (let from = first, position = 0; from < held.end; ) {
       const read = await log.readReplica(restored, { from, bytesMax: readBytes, minOne: true }, held.end)
       const bytes = Buffer.from(flattenRope(read.records))
       read.release?.()

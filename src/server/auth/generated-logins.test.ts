@@ -105,7 +105,8 @@ it('an OAuth token is accepted if its expiry is in the far future or is not a wh
 
 it('an OAuth token with random claims is accepted only if it has a subject, an expiry and the right audience', async () => {
   const changes = (...names: string[]) => fc.dictionary(fc.constantFrom(...names), fc.jsonValue(), { maxKeys: 2 })
-  const [ofClaims, ofHeader] = [changes('sub', 'aud', 'exp', 'nbf', 'iat'), changes('alg', 'kid', 'crit', 'b64', 'jwk')]
+  const ofClaims = changes('sub', 'aud', 'exp', 'nbf', 'iat')
+  const ofHeader = changes('alg', 'kid', 'crit', 'b64', 'jwk')
   const property = fc.asyncProperty(ofClaims, ofHeader, async (changed, header) => {
     const all = { ...claims, ...changed }
     const { principal, faults } = await converse(byToken(issuer.token(all, { alg: 'ES256', kid: 'one', ...header })))

@@ -14,7 +14,8 @@ import { brokerConfigs } from '../../config/configs.ts'
 import { ManualClock } from '../../io/testing/clock.ts'
 import { OAuthTokenValidator } from './tokens.ts'
 
-const [first, second] = [new TokenIssuer('first'), new TokenIssuer('second')]
+const first = new TokenIssuer('first')
+const second = new TokenIssuer('second')
 const hourMs = 3_600_000
 
 function brokerWith(url: string) {

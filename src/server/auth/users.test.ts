@@ -7,7 +7,7 @@ import { Metadata } from '../../cluster/metadata.ts'
 import { done, refused } from '../../cluster/outcome.ts'
 import type { SecurityState } from '../../cluster/security-state.ts'
 import { checkOptions } from '../../embed/options.ts'
-import { SecurityStore } from '../../engine/api/security-store.ts'
+import { SecurityApi } from '../../engine/api/security-api.ts'
 import { ineffectiveDenyNotes } from '../../engine/health/ineffective-denies.ts'
 import { MetadataNotUploaded } from '../../node/stored-metadata.ts'
 import { operations } from '../../security/acl.ts'
@@ -19,14 +19,14 @@ import { makeUsers } from './users.ts'
 /** The warnings of a start whose changes of users end with this error. */
 async function startWith(error: Error): Promise<string[]> {
   const { security } = new Metadata()
-  const store = new SecurityStore(
+  const api = new SecurityApi(
     () => security,
     () => Promise.reject(error),
   )
   const { settings } = checkOptions({ users: { admin: 'a long password' } })
   const warnings: string[] = []
   const log = { info: () => {}, warn: (_about: unknown, text: string) => warnings.push(text) } as unknown as Logger
-  await makeUsers(store, { ...settings, jaasUsers: [{ name: 'alice', password: 'another one' }] }, log)
+  await makeUsers(api, { ...settings, jaasUsers: [{ name: 'alice', password: 'another one' }] }, log)
   return warnings
 }
 
@@ -49,7 +49,7 @@ it('a new cluster with a SASL listener and an unusable JAAS file starts only if 
       ...more,
     }
     const { settings } = readSettings({ flags: new Map(), environment, readFile: () => Buffer.from('') })
-    return makeUsers(storeOf(new Metadata().security), settings, pino({ level: 'silent' }), isNewCluster)
+    return makeUsers(securityOf(new Metadata().security), settings, pino({ level: 'silent' }), isNewCluster)
   }
   await assert.rejects(start({}), { code: 'CONFIG', message: /jaas.conf is unusable.*no section KafkaServer/ })
   await start({}, false)
@@ -57,8 +57,8 @@ it('a new cluster with a SASL listener and an unusable JAAS file starts only if 
   await start({ KAFKA_LISTENERS: 'PLAINTEXT://127.0.0.1:1' })
 })
 
-const storeOf = (state: SecurityState) =>
-  new SecurityStore(
+const securityOf = (state: SecurityState) =>
+  new SecurityApi(
     () => state,
     async command => state.change(command, newestFeatureLevel),
   )
@@ -73,7 +73,7 @@ it('the first user of a JAAS list becomes a super user only if super.users names
     }
     const { settings } = readSettings({ flags: new Map(), environment, readFile: () => assert.fail() })
     const { security } = new Metadata()
-    await makeUsers(storeOf(security), settings, pino({ level: 'silent' }))
+    await makeUsers(securityOf(security), settings, pino({ level: 'silent' }))
     return [...security.users].flatMap(([name, { isSuper }]) => (isSuper ? name : []))
   }
   assert.deepEqual(await supersWith('User:ANONYMOUS'), ['mailer'])
@@ -85,16 +85,18 @@ it('the first user of a JAAS list becomes a super user only if super.users names
 
 it('a start gives effect to the stored denies for subnets, except those that could lock out an administrator', async () => {
   const { security } = new Metadata()
-  const [read, alter, all] = [operations.READ, operations.ALTER, operations.ALL]
+  const read = operations.READ
+  const alter = operations.ALTER
+  const all = operations.ALL
   const deny = { user: '*', host: '10.1.0.0/16', isDenied: true }
   const additions = [
     { ...deny, operations: [read, alter], topic: 'orders' },
     { ...deny, operations: [operations.DESCRIBE, alter, all], cluster: true },
     { ...deny, operations: [read], topic: 'allowed', isDenied: false },
   ].flatMap(aclsOf)
-  const store = storeOf(security)
-  await store.change({ do: 'changeAcls', removals: [], additions })
-  await makeUsers(store, checkOptions({}).settings, pino({ level: 'silent' }))
+  const api = securityOf(security)
+  await api.change({ do: 'changeAcls', removals: [], additions })
+  await makeUsers(api, checkOptions({}).settings, pino({ level: 'silent' }))
   assert.deepEqual(
     additions.map(acl => security.acls.matchesSubnet(acl)),
     [true, true, true, false, false, false],

@@ -4,7 +4,7 @@ import { TidelogError } from '../../base/errors.ts'
 import { mechanismNumbers, type User } from '../../cluster/security-state.ts'
 import type { SingleSignOnSettings, TokenSettings } from '../../config/token-settings.ts'
 import type { ChangeOutcome } from '../../engine/api/change-outcome.ts'
-import { changeOutcomeOf, type SecurityStore } from '../../engine/api/security-store.ts'
+import { changeOutcomeOf, type SecurityApi } from '../../engine/api/security-api.ts'
 import { MetadataNotUploaded } from '../../node/stored-metadata.ts'
 import { nodeClock } from '../../platform/clock.ts'
 import { nodeRandom } from '../../platform/random.ts'
@@ -36,7 +36,7 @@ type WatchProblem = (code: ClusterNote['code'], problem: () => string | null) =>
  * data.
  */
 export function openUsers(
-  store: () => SecurityStore,
+  security: () => SecurityApi,
   { settings, authenticationLog, log, health }: UserDeps,
   watch: WatchProblem,
 ): Authenticator {
@@ -56,8 +56,8 @@ export function openUsers(
   const tokens = how === null ? null : whenLoaded(load(how))
   const singleSignOn = provider === null ? null : openSingleSignOn(provider, tokenLog, watch)
   const claimRules = how ?? provider
-  const users = () => store().state.users
-  watch('JAAS_FILE_MISSING', () => (store().state.readsJaasFile ? whyNoJaasFile(settings) : null))
+  const users = () => security().state.users
+  watch('JAAS_FILE_MISSING', () => (security().state.readsJaasFile ? whyNoJaasFile(settings) : null))
   return new UserAuthenticator({
     users,
     clock: nodeClock,
@@ -146,16 +146,16 @@ export const namesUsers = ({ firstUser, jaasUsers = [], jaasFile }: Settings): b
  * of listeners at which still no client can authenticate.
  */
 export async function makeUsers(
-  store: SecurityStore,
+  security: SecurityApi,
   settings: Settings,
   log: Logger,
   isNewCluster = false,
 ): Promise<void> {
   if (isNewCluster) mustHaveLogin(settings)
-  await enforceSubnetDenies(store, log)
-  await makeFirstUser(store, settings, log)
-  if (!(await putFileUsers(store, settings, log, isNewCluster))) await putJaasUsers(store, settings, log, false)
-  for (const warning of unusableListeners(settings, store.state.users.size > 0))
+  await enforceSubnetDenies(security, log)
+  await makeFirstUser(security, settings, log)
+  if (!(await putFileUsers(security, settings, log, isNewCluster))) await putJaasUsers(security, settings, log, false)
+  for (const warning of unusableListeners(settings, security.state.users.size > 0))
     log.warn({ component: 'security' }, warning)
 }
 
@@ -172,15 +172,15 @@ function mustHaveLogin(settings: Settings): void {
 
 /** Returns whether the users of the JAAS file count. Warns if it has users that do not. */
 async function putFileUsers(
-  store: SecurityStore,
+  security: SecurityApi,
   settings: Settings,
   log: Logger,
   isNewCluster: boolean,
 ): Promise<boolean> {
   const { jaasFile, jaasUsers = [] } = settings
   if (jaasFile === undefined || jaasFile.users.length === 0) return false
-  const isAllowed = store.state.readsJaasFile || (isNewCluster && !hasOtherLogin(settings))
-  const counts = isAllowed && (await putJaasUsers(store, { ...settings, jaasUsers: jaasFile.users }, log, true))
+  const isAllowed = security.state.readsJaasFile || (isNewCluster && !hasOtherLogin(settings))
+  const counts = isAllowed && (await putJaasUsers(security, { ...settings, jaasUsers: jaasFile.users }, log, true))
   const warn = (warning: string) => log.warn({ component: 'security' }, warning)
   if (counts) jaasFile.warnings.forEach(warn)
   else if (jaasFile.users.length > jaasUsers.length) {
@@ -205,13 +205,13 @@ function hasOtherLogin({ firstUser, jaasUsers, tls, listeners, broker }: Setting
  * to take effect locally. It is uploaded when the object store is back.
  */
 async function putAtStart(
-  store: SecurityStore,
+  security: SecurityApi,
   credentials: Awaited<ReturnType<typeof credentialsOf>>,
   how: { readonly isFirst: boolean; readonly isOfJaasFile?: boolean; readonly hasNamedSuperUsers?: boolean },
   log: Logger,
 ): Promise<ChangeOutcome> {
   try {
-    return await store.change({ do: 'changeUsers', removals: [], credentials, ...how })
+    return await security.change({ do: 'changeUsers', removals: [], credentials, ...how })
   } catch (error) {
     if (!(error instanceof MetadataNotUploaded)) throw error
     log.warn({ component: 'security' }, 'the object store has not confirmed the users of this start yet')
@@ -223,11 +223,11 @@ async function putAtStart(
  * Creates the first user as a super user. An existing user with that name is left alone, so a changed password is not
  * reset.
  */
-async function makeFirstUser(store: SecurityStore, { firstUser }: Settings, log: Logger): Promise<void> {
+async function makeFirstUser(security: SecurityApi, { firstUser }: Settings, log: Logger): Promise<void> {
   if (firstUser === null) return
   const { name: user, password } = firstUser
   const warnIfIgnored = async () => {
-    const stored = store.state.users.get(user)
+    const stored = security.state.users.get(user)
     if (stored === undefined || (await hasPassword(stored, password))) return
     const fact = `the first user's password is ignored, because ${user} exists with another one`
     log.warn(
@@ -235,9 +235,9 @@ async function makeFirstUser(store: SecurityStore, { firstUser }: Settings, log:
       `${fact}; to change it, log in with that one and run 'tidelog user password ${user}'`,
     )
   }
-  if (store.state.users.has(user)) return warnIfIgnored()
+  if (security.state.users.has(user)) return warnIfIgnored()
   const credentials = await credentialsOf(user, password)
-  const { error, message } = await putAtStart(store, credentials, { isFirst: true }, log)
+  const { error, message } = await putAtStart(security, credentials, { isFirst: true }, log)
   // Another node of the cluster created the user first.
   if (error === 'DUPLICATE_RESOURCE') return warnIfIgnored()
   if (error !== 'NONE') throw new TidelogError('REFUSED', `the first user cannot be created: ${message}`)
@@ -249,7 +249,7 @@ async function makeFirstUser(store: SecurityStore, { firstUser }: Settings, log:
  * start. Returns false if the cluster does not take users from a JAAS file after all.
  */
 async function putJaasUsers(
-  store: SecurityStore,
+  security: SecurityApi,
   { jaasUsers, firstUser, broker }: Settings,
   log: Logger,
   isOfJaasFile: boolean,
@@ -257,12 +257,12 @@ async function putJaasUsers(
   if (jaasUsers === undefined) return true
   const credentials = []
   for (const { name, password } of jaasUsers)
-    if (!(await hasPassword(store.state.users.get(name), password)))
+    if (!(await hasPassword(security.state.users.get(name), password)))
       credentials.push(...(await credentialsOf(name, password)))
   if (credentials[0] !== undefined) {
-    const hasNamedSuperUsers = store.withholdsPromotion(broker.settings.access, credentials[0].user)
+    const hasNamedSuperUsers = security.withholdsPromotion(broker.settings.access, credentials[0].user)
     const { error, message } = await putAtStart(
-      store,
+      security,
       credentials,
       { isFirst: false, isOfJaasFile, hasNamedSuperUsers },
       log,
@@ -278,8 +278,8 @@ async function putJaasUsers(
   }
   // Unlike in Kafka, removing a user from the config does not delete the user.
   const listed = new Set(jaasUsers.map(({ name }) => name))
-  const stored = [...store.state.users].filter(
-    ([name]) => name !== firstUser?.name && store.state.tenants.ofUser(name) === undefined,
+  const stored = [...security.state.users].filter(
+    ([name]) => name !== firstUser?.name && security.state.tenants.ofUser(name) === undefined,
   )
   const unlisted = stored.map(([name]) => name).filter(name => !listed.has(name))
   warn('users that are not in the JAAS config can still authenticate', unlisted, "'tidelog user rm' removes a user")

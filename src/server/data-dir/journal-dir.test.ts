@@ -98,7 +98,9 @@ test('an interrupted move of the journal leaves a complete journal', async t => 
 })
 
 test('low free space on a separate journal disk is reported for that disk, not for the data disk', async () => {
-  const [data, journal, clock] = [new MemoryDisk(), new MemoryDisk(), new ManualClock()]
+  const data = new MemoryDisk()
+  const journal = new MemoryDisk()
+  const clock = new ManualClock()
   journal.files.capacityBytes = 1500
   const { promise: told, resolve } = Promise.withResolvers<string>()
   const disk = new SnapshotDisk(withJournalOn(data, journal))

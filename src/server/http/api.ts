@@ -4,7 +4,7 @@ import { topicIdText } from '../../base/ids.ts'
 import { accessRules } from '../../broker/access/api-permissions.ts'
 import { clientAddressesOf, hostSeen } from '../../cluster/metadata.ts'
 import { nearestName } from '../../config/nearest-name.ts'
-import type { PartitionStore, SegmentFacts, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, SegmentFacts, Topic } from '../../engine/api/storage.ts'
 import { viewCurrentCluster } from '../../engine/health/cluster-view.ts'
 import { survivalOf } from '../../engine/health/survival.ts'
 import { Turns } from '../../io/turns.ts'
@@ -97,7 +97,7 @@ export async function describeSegments({ see, engine, clock }: CallerView, { par
 }
 
 function flagOf(engine: CallerView['engine'], { partitions }: Topic, views: readonly PartitionView[]) {
-  return unknownUnless(views.every(view => isKnown(engine(), partitions[view.index] as PartitionStore, view)))
+  return unknownUnless(views.every(view => isKnown(engine(), partitions[view.index] as PartitionApi, view)))
 }
 
 function segmentView(segment: SegmentFacts) {

@@ -3,8 +3,10 @@ import { it } from 'node:test'
 import type { NodeId, TopicId } from '../../base/ids.ts'
 import { loadOf, movesOf } from './balance.ts'
 
-const [one, two] = [1, 2] as [NodeId, NodeId]
-const [orders, hidden] = ['a', 'b'] as [TopicId, TopicId]
+const one = 1 as NodeId
+const two = 2 as NodeId
+const orders = 'a' as TopicId
+const hidden = 'b' as TopicId
 const balance = {
   loads: [{ nodeId: one, bytesIn: 5, bytesOut: 7 }],
   moves: [orders, hidden].map(topicId => ({ partition: { topicId, index: 3 }, from: one, to: two })),

@@ -44,7 +44,7 @@ export async function gatherQueues(
   }
   const turns = new Turns(subject.clock)
   for (const groupId of groupIds.filter(hasGroup)) {
-    const { error, queues } = await broker.queueStore.local.summaries(groupId)
+    const { error, queues } = await broker.queueStorage.local.summaries(groupId)
     if (error !== 'NONE') continue
     const topics = [...new Set(queues.map(({ topicId }) => topicId))].flatMap(
       id => subject.engine().topicById(id) ?? [],

@@ -9,7 +9,8 @@ test('an HTTP client without ACLs gets 403 from protected routes, and sees no to
   await broker.createTopic('secret')
   for (const [key, route] of Object.entries(await loadRoutes(false))) {
     if (!('rule' in route)) continue
-    const [path, { rule }] = [key.slice('GET '.length), route]
+    const path = key.slice('GET '.length)
+    const { rule } = route
     const answer = await fetch(`http://${broker.http}${path.replace(':name', 'secret')}`)
     const text = await answer.text()
     assert.equal(answer.status === 403, !('open' in rule), `${path}: ${text}`)

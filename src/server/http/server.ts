@@ -334,7 +334,8 @@ export class HttpServer {
     const asked = takeTarget(request)
     if ('refusal' in asked) return void refuseRaw(socket, asked.refusal)
     const check = () => this.#clientRefusal(request, asked) ?? this.#kindRefusal(request, asked, 'queue')
-    const [refusal, hadUsers] = [check(), this.#callers?.areKnown]
+    const refusal = check()
+    const hadUsers = this.#callers?.areKnown
     const gate: FrameGate = {
       bounds,
       log,

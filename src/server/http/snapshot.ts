@@ -161,7 +161,9 @@ async function tieringTotalsOf(
   nowMs: number,
   turns: Turns,
 ): Promise<TieringTotals> {
-  let [bytes, waitingBytes, sinceMs] = [0, 0, nowMs]
+  let bytes = 0
+  let waitingBytes = 0
+  let sinceMs = nowMs
   for (const { settings, partitions } of topics) {
     for (const partition of partitions) {
       if (turns.isOver()) await turns.next()

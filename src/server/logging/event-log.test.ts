@@ -13,7 +13,13 @@ function logged(level = 'info') {
 }
 
 const retention = (partition: number): BrokerEvent => ({
-  ...{ event: 'retention', topic: 'orders', partition, segments: 2, records: 10, bytes: 1_000, start: 10 },
+  event: 'retention',
+  topic: 'orders',
+  partition,
+  segments: 2,
+  records: 10,
+  bytes: 1_000,
+  start: 10,
   rule: 'retention.ms',
 })
 

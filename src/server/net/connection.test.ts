@@ -466,7 +466,8 @@ describe('a connection', () => {
       it(`is closed on an invalid frame length (${name}), without affecting other connections`, async () => {
         await open({ frameBytesMax: 1000 })
         service.immediate = text => frameOf(text)
-        const [good, bad] = [connect(), connect()]
+        const good = connect()
+        const bad = connect()
         const head = Buffer.alloc(4)
         head.writeInt32BE(length)
         bad.socket.write(head)
@@ -558,7 +559,8 @@ describe('a connection', () => {
 
     it('is closed when it is idle, but not while a request is in flight', async () => {
       await open({ idleMsMax: 60_000 })
-      const [idle, busy] = [connect(), connect()]
+      const idle = connect()
+      const busy = connect()
       busy.send('wait')
       await service.untilBegun(1)
       while (listener.connectionCount < 2) await settle()
@@ -743,7 +745,8 @@ describe('a connection', () => {
 
     it('answers the requests in flight at shutdown, and starts no new ones', async () => {
       await open()
-      const [idle, busy] = [connect(), connect()]
+      const idle = connect()
+      const busy = connect()
       busy.send('a')
       await service.untilBegun(1)
       while (listener.connectionCount < 2) await settle()

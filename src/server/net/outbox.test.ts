@@ -30,7 +30,8 @@ test('a client that reads late gets every byte in order, and no memory is reused
   const random = new Prng(1)
   const source = random.bytes(100_000)
   const expected: Buffer[] = []
-  let [added, sent] = [0, 0]
+  let added = 0
+  let sent = 0
   const outbox = new ResponseOutbox<Rope>(socket, (response, isSent) => {
     if (isSent) sent++
     for (const chunk of response.chunks) chunk.fill(0)

@@ -19,7 +19,8 @@ test('at the limit of unauthenticated connections, the address that has the most
 test('a connection that has authenticated or closed does not count toward the limit of unauthenticated connections', () => {
   const gone: string[] = []
   const unauthenticated = new UnauthenticatedConnections(2)
-  const [first, second] = [pending('first', gone), pending('second', gone)]
+  const first = pending('first', gone)
+  const second = pending('second', gone)
   unauthenticated.enter(first, 'here', 0)
   unauthenticated.enter(second, 'here', 0)
   Object.assign(first, { isUnauthenticated: false })

@@ -34,8 +34,8 @@ const unsentBytesMax = 64 << 20
 const underWayMax = 256
 const underWayBytesMax = 64 << 20
 
-const callTable = message({ name: 'Call', ...betweenNodes, body: { id: uint32 } })
-const answerTable = message({ name: 'Answer', ...betweenNodes, body: { id: uint32, outcome: int8 } })
+const callSchema = message({ name: 'Call', ...betweenNodes, body: { id: uint32 } })
+const answerSchema = message({ name: 'Answer', ...betweenNodes, body: { id: uint32, outcome: int8 } })
 const outcomes = { answered: 0, nothing: 1, failed: 2 } as const
 
 export type CallStream = Pick<PeerStream, 'send' | 'pause' | 'resume' | 'waitingBytes'>
@@ -86,7 +86,7 @@ export class PeerCalls {
         reject(new TidelogError('TIMED_OUT', `another node did not respond within ${timeoutMs} ms`))
       })
       this.#waiting.set(id, { resolve, reject, timer })
-      const call = writePeerBytes(connectionKinds.call, to => writeBody(callTable, this.#version, to, { id }), frame)
+      const call = writePeerBytes(connectionKinds.call, to => writeBody(callSchema, this.#version, to, { id }), frame)
       // Pin the request's buffers until they are sent. A caller that times out might otherwise reuse them before the
       // kernel has copied them.
       this.#stream.send(call, holdMemory(frame.chunks))
@@ -95,8 +95,8 @@ export class PeerCalls {
 
   take(frame: ReceivedFrame, arrived: ArrivedFrame): void {
     const bytes = arrived.release === undefined ? frame.bytes : { ...frame.bytes, release: arrived.release }
-    if (frame.kind === connectionKinds.call) this.#begin(read(callTable, this.#version, frame).id, bytes)
-    else if (frame.kind === connectionKinds.answer) this.#settle(read(answerTable, this.#version, frame), bytes)
+    if (frame.kind === connectionKinds.call) this.#begin(read(callSchema, this.#version, frame).id, bytes)
+    else if (frame.kind === connectionKinds.answer) this.#settle(read(answerSchema, this.#version, frame), bytes)
     else throw new ProtocolError(`a frame of kind ${frame.kind} where calls are made`)
   }
 
@@ -109,7 +109,7 @@ export class PeerCalls {
     this.#waiting.clear()
   }
 
-  #settle({ id, outcome }: Body<typeof answerTable>, bytes: ArrivedFrame): void {
+  #settle({ id, outcome }: Body<typeof answerSchema>, bytes: ArrivedFrame): void {
     const waiting = this.#waiting.get(id)
     if (waiting === undefined) {
       // The call has already timed out.
@@ -153,7 +153,7 @@ export class PeerCalls {
   #answer(id: number, outcome: number, answer: Rope, onSent: () => void): void {
     const writeHead = { id, outcome }
     this.#stream.send(
-      writePeerBytes(connectionKinds.answer, to => writeBody(answerTable, this.#version, to, writeHead), answer),
+      writePeerBytes(connectionKinds.answer, to => writeBody(answerSchema, this.#version, to, writeHead), answer),
       onSent,
     )
   }
@@ -165,9 +165,9 @@ export class PeerCalls {
   }
 }
 
-function read<M extends Message>(table: M, version: number, frame: ReceivedFrame): Body<M> {
+function read<M extends Message>(schema: M, version: number, frame: ReceivedFrame): Body<M> {
   const from = new WireReader(ropeOf(frame.head))
-  const body = readBody(table, version, from)
+  const body = readBody(schema, version, from)
   from.finish()
   return body
 }

@@ -43,7 +43,8 @@ export class PeerDialer {
     const route = this.#deps.routes.to(nodeId)
     if (route === undefined) return { is: 'failed', error: new Error('it has left the cluster') }
     const dialAt = async (at: Address) => {
-      const [beganMs, waitMs] = [this.#deps.clock.monotonicMs(), timeoutMs ?? route.waitMs]
+      const beganMs = this.#deps.clock.monotonicMs()
+      const waitMs = timeoutMs ?? route.waitMs
       const greeting = await this.#deps.greetAt(at, channel, nodeId, waitMs)
       const tookMs = this.#deps.clock.monotonicMs() - beganMs
       if (greeting.is === 'failed' && greeting.wasTooSlow) route.timedOut(waitMs)

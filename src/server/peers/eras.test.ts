@@ -45,7 +45,9 @@ describe('nodes that run with --stateless', { timeout: 60_000 }, () => {
   }
 
   it('do not connect if one is from before a restore from the object store and the other from after it', async () => {
-    const [old, second, third] = [await start(1, 1), await start(2, 2), await start(3, 2)]
+    const old = await start(1, 1)
+    const second = await start(2, 2)
+    const third = await start(3, 2)
     await Promise.all([second.heard('up 3'), third.heard('up 2')])
     assert.deepEqual(await refusalsBetween(old, second), new Set(['not ready']))
     assert.equal((await old.peers.ask(addressOf(second, old)))?.stateless?.era, 2)
@@ -58,7 +60,8 @@ describe('nodes that run with --stateless', { timeout: 60_000 }, () => {
   })
 
   it('do not connect with a node that runs without --stateless', async () => {
-    const [stateless, ordinary] = [await start(1, 1), await start(2, null)]
+    const stateless = await start(1, 1)
+    const ordinary = await start(2, null)
     assert.deepEqual(await refusalsBetween(stateless, ordinary), new Set(['other mode']))
     assert.deepEqual([stateless.events, ordinary.events], [[], []])
   })

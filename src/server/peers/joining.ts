@@ -45,7 +45,8 @@ export async function askToJoin(peers: PeerNetwork, contact: Address, clock: Clo
 export async function askForCluster(peers: PeerNetwork, contact: Address): Promise<ContactResponse> {
   const greeting = await greetContact(peers, contact, 'ask')
   if (greeting.is === 'agreed') greeting.stream.destroy()
-  const [self, found] = [peers.facts, factsOf(greeting)]
+  const self = peers.facts
+  const found = factsOf(greeting)
   if (found?.clusterId != null && found.clusterId !== self.clusterId)
     return { is: 'refused', why: otherCluster(found, contact) }
   if (greeting.is !== 'agreed') return whyNotHeard(peers, contact, greeting)

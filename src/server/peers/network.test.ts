@@ -113,7 +113,8 @@ describe('nodes connected over sockets', () => {
 
   it('reconnect after a link goes silent, is reset or is half-closed', async () => {
     const timing = { aliveMs: 20, silentMsMax: 200, greetingMsMax: 300 }
-    const [a, wire] = [await cluster.start(1, { timing }), await cluster.wireTo(1)]
+    const a = await cluster.start(1, { timing })
+    const wire = await cluster.wireTo(1)
     const b = await cluster.start(2, { timing })
     await Promise.all([a.heard('up 2'), b.heard('up 1')])
     wire.cut()
@@ -131,7 +132,8 @@ describe('nodes connected over sockets', () => {
 
   it('report a pause on a link, but stay connected, if it fits only within the extended timeout', async () => {
     const timing = { aliveMs: 20, silentMsMax: 200 }
-    const [a, wire] = [await cluster.start(1, { timing }), await cluster.wireTo(1)]
+    const a = await cluster.start(1, { timing })
+    const wire = await cluster.wireTo(1)
     const b = await cluster.start(2, { timing })
     for (const node of [a, b]) node.conditions.slowdownFor = () => 300
     await Promise.all([a.heard('up 2'), b.heard('up 1')])
@@ -147,7 +149,8 @@ describe('nodes connected over sockets', () => {
 
   it('stay connected while idle, and still detect a link that goes silent', async () => {
     const timing = { aliveMs: 20, idleMs: 100, silentMsMax: 1000 }
-    const [a, wire] = [await cluster.start(1, { timing }), await cluster.wireTo(1)]
+    const a = await cluster.start(1, { timing })
+    const wire = await cluster.wireTo(1)
     const b = await cluster.start(2, { timing })
     await Promise.all([a.heard('up 2'), b.heard('up 1')])
     // The connections for data and calls are silent for longer than those in use may be.
@@ -268,7 +271,8 @@ describe('nodes connected over sockets', () => {
     await cluster.close()
     cluster = await PeerCluster.of(1, 2)
     const timing = { refusedMsMax: 100, aliveMs: 20, silentMsMax: 400 }
-    const [a, wire] = [await cluster.start(1, { timing }), await cluster.wireTo(1)]
+    const a = await cluster.start(1, { timing })
+    const wire = await cluster.wireTo(1)
     const b = await cluster.start(2, { timing })
     await Promise.all([a.heard('up 2'), b.heard('up 1')])
     wire.cut()

@@ -505,7 +505,8 @@ export class PeerNetwork implements Network<PeerMessage>, Calls {
     const { clusterId, nodeId, diskId } = peer
     // A joining node has no cluster yet, so it has no basis for refusing the node that it contacts.
     if (channel === 'join' && clusterId !== null && this.#facts.clusterId === null) return null
-    const [era, ownEra] = [peer.stateless?.era, this.#facts.stateless?.era]
+    const era = peer.stateless?.era
+    const ownEra = this.#facts.stateless?.era
     if (channel !== 'ask' && (era === undefined) !== (ownEra === undefined)) return 'other mode'
     // The nodes are in different eras of a stateless cluster. The one in the earlier era will empty its data directory
     // and reconnect.

@@ -25,7 +25,8 @@ export async function surveyService(
   const found = await resolve(service.host).catch(() => [])
   const ask = async ({ host }: { readonly host: string }): Promise<NodeFacts | string> => {
     const address = { host, port: service.port, isOfAnyNode: true }
-    const [where, greeting] = [addressText(address), await peers.greetAt(address, 'ask')]
+    const where = addressText(address)
+    const greeting = await peers.greetAt(address, 'ask')
     if (greeting.is === 'refused') return refusalText({ ...greeting, self: peers.facts, where, dialer: 'self' })
     if (greeting.is === 'failed')
       return `${where} (--peer-service) must respond before a new cluster can be formed: ${greeting.error.message}`

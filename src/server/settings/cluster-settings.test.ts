@@ -205,7 +205,8 @@ describe('a node without --peers', () => {
   })
 
   it('opens an inter-node port only with both --peer-port and a secret', () => {
-    const [port, file] = [{ 'peer-port': '7' }, { 'cluster-secret-file': 'secret' }]
+    const port = { 'peer-port': '7' }
+    const file = { 'cluster-secret-file': 'secret' }
     const ports = [port, file, { ...port, ...file }].map(flags => clusterOf({ flags, secret })?.listen.port)
     assert.deepEqual(ports, [undefined, undefined, 7])
   })

@@ -59,7 +59,8 @@ const withProperties = (properties: string) => ({
 const placeholder = (name: string) => `\${${name}}`
 
 it('the properties of KAFKA_OPTS are expanded in a JAAS file as in Java, but not in an inline config', () => {
-  const [p, q] = [placeholder('ops.p'), placeholder('q')]
+  const p = placeholder('ops.p')
+  const q = placeholder('q')
   const options = `user_a="${p}" user_b="<${p}${placeholder('/')}${q}>" user_c="${placeholder('{q}')}" user_d="$q\${q" user_e=${p}`
   const { users, warnings } = read(`KafkaServer { ${plain} ${options} username="${placeholder('own')}"; };`, {
     ...withProperties(`-Dops.p=old -Dops.p=s=$& -Dq=${p} -Down=e`),

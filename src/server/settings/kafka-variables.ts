@@ -64,7 +64,8 @@ function settingName(variable: string): string {
 /** Turns Bitnami's user and password variables into the JAAS config that its image would generate. */
 function bitnamiUsers(given: ReadonlyMap<string, string>, errors: string[]): GivenSetting[] {
   const listIn = (variable: string) => given.get(variable)?.match(/[^\s,;]+/g) ?? []
-  const [users, passwords] = [listIn(usersVariable), listIn(passwordsVariable)]
+  const users = listIn(usersVariable)
+  const passwords = listIn(passwordsVariable)
   if (users.length !== passwords.length)
     errors.push(`${passwordsVariable} must have one password for each user in ${usersVariable}.`)
   if (users.length === 0 || users.length !== passwords.length) return []

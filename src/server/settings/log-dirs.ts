@@ -7,7 +7,7 @@ import { systemCode } from '../../base/errors.ts'
 import { mountInfoPath, mountOf } from '../../platform/disk/mounts.ts'
 import { isInImage } from './environment.ts'
 import type { Findings, GivenSetting } from './given-setting.ts'
-import { defaultDataDir } from './option-table.ts'
+import { defaultDataDir } from './option-list.ts'
 
 interface LogDirsSources {
   readonly environment: Readonly<Record<string, string | undefined>>

@@ -11,8 +11,9 @@ import { TidelogError } from '../../base/errors.ts'
 import { invariant } from '../../base/invariant.ts'
 import { maskedMessage } from '../../base/secrets.ts'
 import { readFailureOf } from '../../base/text-file.ts'
-import type { NodeRole } from '../../cluster/state/record-tables.ts'
-import { type BrokerConfigs, brokerConfigNames, parseBrokerConfigs, unusedConfigs } from '../../config/configs.ts'
+import type { NodeRole } from '../../cluster/state/record-schemas.ts'
+import { brokerConfigNames } from '../../config/config-definitions.ts'
+import { type BrokerConfigs, parseBrokerConfigs, unusedConfigs } from '../../config/configs.ts'
 import { nearestName } from '../../config/nearest-name.ts'
 import { type Address, isLoopback, parseAddress } from '../../platform/sockets/address.ts'
 import { InvalidStoreLocation, parseStoreLocation, type StoreLocation } from '../../platform/store/location.ts'
@@ -29,13 +30,13 @@ import { derivedListeners, withoutUnknownVariables } from './kafka-variables.ts'
 import { checkListenerSettings, isOfListener, ownSettingsOf } from './listener-settings.ts'
 import { dataDirFromLogDirs, isLogDirs } from './log-dirs.ts'
 import { withinMemory } from './memory-limit.ts'
-import { logLevels, type OptionDefinition, optionTable } from './option-table.ts'
+import { logLevels, type OptionDefinition, optionList } from './option-list.ts'
 import { shardsMax } from './shards.ts'
 import { statelessDefaults, statelessProblems } from './stateless.ts'
 import { ownFiles, readTls, type TlsConfig, tlsConfigs } from './tls-settings.ts'
 import { type ClusterName, consoleModes, httpWrites, type ListenerPort, type Settings } from './types.ts'
 
-export { logLevels, type OptionDefinition, optionTable }
+export { logLevels, type OptionDefinition, optionList }
 
 export interface SettingSources {
   /** The flags that were given, by name without dashes; a switch has the value `true`. */
@@ -56,8 +57,8 @@ The file has one line name=value per setting (# starts a comment), or one JSON o
 server.properties also works; a warning lists the settings that have no effect.
 All configs are listed in docs/configs.md.`
 
-type OptionName = (typeof optionTable)[number]['name']
-const optionNames: ReadonlySet<string> = new Set(optionTable.map(option => option.name))
+type OptionName = (typeof optionList)[number]['name']
+const optionNames: ReadonlySet<string> = new Set(optionList.map(option => option.name))
 
 /** Throws `CONFIG` with all errors on one line. */
 export function readSettings(sources: SettingSources): { readonly settings: Settings; readonly warnings: string[] } {
@@ -154,7 +155,7 @@ function interpret(
     places.map(settings => settings.findLast(setting => setting.name === name)).find(Boolean)
   const find: (name: OptionName | ListenerConfig | TlsConfig) => GivenSetting | undefined = findAny
   const read = <T>(name: OptionName, parse: (text: string, isGiven: boolean) => T | InvalidSetting): T | undefined => {
-    const definition: OptionDefinition | undefined = optionTable.find(option => option.name === name)
+    const definition: OptionDefinition | undefined = optionList.find(option => option.name === name)
     const given = find(name)
     const text = given?.text ?? definition?.default ?? undefined
     if (text === undefined) return undefined

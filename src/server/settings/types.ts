@@ -1,7 +1,7 @@
 /** A broker's settings, after its flags and config files have been read and checked. */
 
 import type { NodeId } from '../../base/ids.ts'
-import type { NodeRole } from '../../cluster/state/record-tables.ts'
+import type { NodeRole } from '../../cluster/state/record-schemas.ts'
 import type { BrokerConfigs } from '../../config/configs.ts'
 import type { Address } from '../../platform/sockets/address.ts'
 import type { StoreLocation } from '../../platform/store/location.ts'
@@ -9,7 +9,7 @@ import type { ClusterSettings } from './cluster-settings.ts'
 import type { FirstUser } from './first-user.ts'
 import type { JaasFile } from './jaas-file.ts'
 import type { KafkaListener } from './kafka-listeners.ts'
-import type { logLevels } from './option-table.ts'
+import type { logLevels } from './option-list.ts'
 import type { TlsSettings } from './tls-settings.ts'
 
 export interface Settings {

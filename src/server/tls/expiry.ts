@@ -69,7 +69,8 @@ function lastOfEach(all: readonly CertificateExpiry[]): CertificateExpiry[] {
 function expiryOf(block: string, use: CertificateExpiry['use']): CertificateExpiry | null {
   try {
     const { subject, subjectAltName, validFrom, validTo } = new X509Certificate(block)
-    const [fromMs, untilMs] = [Date.parse(validFrom), Date.parse(validTo)]
+    const fromMs = Date.parse(validFrom)
+    const untilMs = Date.parse(validTo)
     // Tools renew a short-lived certificate when a third of its time is left, which deserves no warning.
     const warnsFromMs = untilMs - Math.min(warnDays * dayMs, (untilMs - fromMs) / 4)
     return { use, subject: (subject || subjectAltName || '').replaceAll('\n', ','), fromMs, untilMs, warnsFromMs }

@@ -14,7 +14,8 @@ function loopOf(share: number) {
 }
 
 test('TLS handshakes of clients start at once unless the broker is busy and another node is in a handshake', () => {
-  const [busy, idle] = [loopOf(1), loopOf(0.3)]
+  const busy = loopOf(1)
+  const idle = loopOf(0.3)
   busy.first.peer()()
   idle.first.peer()
   for (const { arrive, begun } of [busy, idle]) {

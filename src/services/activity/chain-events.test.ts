@@ -6,13 +6,13 @@ import type { SealReason } from '../../chain/segment.ts'
 import { runSteps } from '../../io/steps.ts'
 import { chainEvents, type TopicChains } from './chain-events.ts'
 
-const link = (writer: number, createdAtMs: number, sealReason: SealReason = 'none') => ({
+const segment = (writer: number, createdAtMs: number, sealReason: SealReason = 'none') => ({
   writer: writer as NodeId,
   createdAtMs,
   sealReason,
 })
 
-type Link = ReturnType<typeof link> & Partial<TopicChains['partitions'][number]['chain'][number]>
+type Link = ReturnType<typeof segment> & Partial<TopicChains['partitions'][number]['chain'][number]>
 
 /** Without epochs of their own, the segments follow each other directly. */
 async function eventsOf(topics: readonly { name: string; partitions: readonly { chain: readonly Link[] }[] }[]) {
@@ -31,9 +31,9 @@ async function eventsOf(topics: readonly { name: string; partitions: readonly { 
 
 test('the cluster timeline shows a failover of many partitions as one event, and a later failover as another', async () => {
   const partitions = Array.from({ length: 3_000 }, (_, i) => ({
-    chain: [link(2, 0, 'recovery'), link(i % 2 === 0 ? 1 : 3, 59_000 + 3 * i)],
+    chain: [segment(2, 0, 'recovery'), segment(i % 2 === 0 ? 1 : 3, 59_000 + 3 * i)],
   }))
-  const later = { chain: [link(2, 0, 'recovery'), link(1, 90_000)] }
+  const later = { chain: [segment(2, 0, 'recovery'), segment(1, 90_000)] }
   assert.deepEqual(await eventsOf([{ name: 't', partitions: [...partitions, later] }]), [
     '59000 failover 2>1,3 x3000',
     '90000 failover 2>1 x1',
@@ -42,14 +42,14 @@ test('the cluster timeline shows a failover of many partitions as one event, and
 
 test("the cluster timeline derives an event's kind from why a segment was sealed, and shows no event for compaction", async () => {
   const chain = [
-    link(1, 0, 'compaction'),
-    link(1, 1_000, 'size'),
-    link(2, 2_000, 'age'),
-    link(2, 3_000, 'recovery'),
-    link(2, 4_000, 'replica lost'),
-    link(2, 5_000, 'rotation'),
-    link(3, 6_000, 'size'),
-    link(3, 61_000),
+    segment(1, 0, 'compaction'),
+    segment(1, 1_000, 'size'),
+    segment(2, 2_000, 'age'),
+    segment(2, 3_000, 'recovery'),
+    segment(2, 4_000, 'replica lost'),
+    segment(2, 5_000, 'rotation'),
+    segment(3, 6_000, 'size'),
+    segment(3, 61_000),
   ]
   assert.deepEqual(await eventsOf([{ name: 't', partitions: [{ chain }] }]), [
     '2000 roll null>2 x2',
@@ -61,16 +61,16 @@ test("the cluster timeline derives an event's kind from why a segment was sealed
 })
 
 test('the cluster timeline dates a failover by the segment that directly followed it, never by a later one', async () => {
-  const recovered = { ...link(3, 0, 'recovery'), writeEpoch: 1, recoveryEpoch: 3 }
+  const recovered = { ...segment(3, 0, 'recovery'), writeEpoch: 1, recoveryEpoch: 3 }
   const partitions = [
-    { chain: [recovered, { ...link(1, 5_000), writeEpoch: 4 }] },
-    { chain: [recovered, { ...link(2, 90_000), writeEpoch: 6 }] },
+    { chain: [recovered, { ...segment(1, 5_000), writeEpoch: 4 }] },
+    { chain: [recovered, { ...segment(2, 90_000), writeEpoch: 6 }] },
   ]
   assert.deepEqual(await eventsOf([{ name: 't', partitions }]), ['5000 failover 3>1 x1'])
 })
 
 test('the cluster timeline reads only the newest segments of each of 10,000 partitions', async () => {
-  const chain = Array.from({ length: 1_000 }, (_, i) => link(1, i, 'size'))
+  const chain = Array.from({ length: 1_000 }, (_, i) => segment(1, i, 'size'))
   const partitions = Array.from({ length: 10_000 }, () => ({ chain }))
   assert.deepEqual(await eventsOf([{ name: 't', partitions }]), ['991 roll null>1 x90000'])
 })

@@ -24,11 +24,11 @@ export interface ChainEvent {
   readonly topics: Set<string>
 }
 
-type Link = Pick<Segment, 'writer' | 'sealReason' | 'createdAtMs' | 'writeEpoch' | 'recoveryEpoch'>
+type ChainEntry = Pick<Segment, 'writer' | 'sealReason' | 'createdAtMs' | 'writeEpoch' | 'recoveryEpoch'>
 
 export interface TopicChains {
   readonly name: string
-  readonly partitions: readonly { readonly chain: readonly Link[] }[]
+  readonly partitions: readonly { readonly chain: readonly ChainEntry[] }[]
 }
 
 const segmentsMax = 100_000
@@ -40,14 +40,14 @@ const rollsMs = 60_000
 /** Returns the events, oldest first. */
 export function* chainEvents(topics: readonly TopicChains[]): Steps<ChainEvent[]> {
   const partitionCount = topics.reduce((sum, { partitions }) => sum + partitions.length, 0)
-  const linksMax = Math.max(Math.floor(segmentsMax / partitionCount), 2)
+  const newestMax = Math.max(Math.floor(segmentsMax / partitionCount), 2)
   const buckets = new Map<string, ChainEvent>()
   const steps = new WorkSliceCounter()
   for (const { name, partitions } of topics) {
     for (const { chain } of partitions) {
-      const links = chain.slice(-linksMax)
-      for (let i = 1; i < links.length; i++) count(buckets, name, links[i - 1] as Link, links[i] as Link)
-      if (steps.isFullWith(links.length)) yield
+      const newest = chain.slice(-newestMax)
+      for (let i = 1; i < newest.length; i++) count(buckets, name, newest[i - 1] as ChainEntry, newest[i] as ChainEntry)
+      if (steps.isFullWith(newest.length)) yield
     }
   }
   return joinBursts([...buckets.values()].sort((a, b) => a.atMs - b.atMs || (a.from ?? 0) - (b.from ?? 0)))
@@ -56,8 +56,8 @@ export function* chainEvents(topics: readonly TopicChains[]): Steps<ChainEvent[]
 function count(
   buckets: Map<string, ChainEvent>,
   topic: string,
-  sealed: Link,
-  { writer, writeEpoch, createdAtMs: atMs }: Link,
+  sealed: ChainEntry,
+  { writer, writeEpoch, createdAtMs: atMs }: ChainEntry,
 ): void {
   const kind = kindOf(sealed.sealReason, sealed.writer !== writer)
   if (kind === null) return

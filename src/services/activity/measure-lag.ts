@@ -6,7 +6,7 @@
 import { type NodeId, noTopicId, type TopicId } from '../../base/ids.ts'
 import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { GroupCoordinator } from '../../coordinator/groups/coordinator.ts'
-import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { PartitionApi, Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import { Turns } from '../../io/turns.ts'
 import { lagIn } from '../gateway/lag.ts'
@@ -21,7 +21,7 @@ export interface LagDeps {
   readonly clock: Clock
   readonly groups: Pick<GroupCoordinator, 'list' | 'firstOffsets'>
   /** Requests the partitions' offset ranges from their leader. Returns null if the leader does not respond. */
-  readonly askEnds: (leader: NodeId, partitions: readonly PartitionStore[]) => Promise<readonly LogRange[] | null>
+  readonly askEnds: (leader: NodeId, partitions: readonly PartitionApi[]) => Promise<readonly LogRange[] | null>
 }
 
 export interface LogRange {
@@ -31,7 +31,7 @@ export interface LogRange {
 
 interface Position {
   readonly groupId: string
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   readonly offset: number
 }
 
@@ -54,7 +54,7 @@ export async function measureLag(deps: LagDeps): Promise<GroupLag[] | null> {
 
 export function rangeHere(
   storage: Pick<Storage, 'nodeId' | 'isLeased'>,
-  partition: PartitionStore | undefined,
+  partition: PartitionApi | undefined,
 ): LogRange {
   const leads = partition !== undefined && isCurrentLeader(storage, partition)
   return leads ? { start: partition.logStartOffset, end: partition.highWatermark } : { start: -1, end: -1 }
@@ -84,13 +84,13 @@ async function positionsOf({ storage, clock, groups }: LagDeps): Promise<Positio
   return positions
 }
 
-async function endsOf({ storage, askEnds }: LagDeps, partitions: ReadonlySet<PartitionStore>) {
-  const ends = new Map<PartitionStore, LogRange>()
+async function endsOf({ storage, askEnds }: LagDeps, partitions: ReadonlySet<PartitionApi>) {
+  const ends = new Map<PartitionApi, LogRange>()
   const asking = Array.from(
     Map.groupBy(partitions, ({ leader }) => leader),
     async ([leader, led]) => {
       const told = leader === storage.nodeId ? led.map(one => rangeHere(storage, one)) : await askEnds(leader, led)
-      for (const [i, range] of told?.entries() ?? []) if (range.end >= 0) ends.set(led[i] as PartitionStore, range)
+      for (const [i, range] of told?.entries() ?? []) if (range.end >= 0) ends.set(led[i] as PartitionApi, range)
     },
   )
   await Promise.all(asking)

@@ -4,7 +4,7 @@
  */
 
 import type { NodeId, TopicId } from '../../base/ids.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import type { Engine } from '../../engine/engine.ts'
 import type { Clock } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
@@ -81,7 +81,7 @@ export class NodeMetricsRecorder {
     }
   }
 
-  partitionEnds(partitions: readonly Pick<PartitionStore, 'topicId' | 'index'>[]) {
+  partitionEnds(partitions: readonly Pick<PartitionApi, 'topicId' | 'index'>[]) {
     const { engine } = this.#deps
     return {
       ranges: partitions.map(({ topicId, index }) => rangeHere(engine, engine.topicById(topicId)?.partitions[index])),

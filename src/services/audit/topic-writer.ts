@@ -9,7 +9,7 @@ import { type AuditEntry, type ChangeEvent, isRepeated } from '../../broker/audi
 import { auditTopicName } from '../../cluster/commands.ts'
 import type { BrokerEvent } from '../../engine/api/events.ts'
 import { refusalFor } from '../../engine/api/refusals.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import { within } from '../../io/waits.ts'
@@ -120,9 +120,10 @@ export class AuditTopicWriter {
     const { routing, clock } = this.#deps
     const topic = await this.#topic()
     if (typeof topic === 'string') return topic
-    let [count, bytes] = [0, 0]
+    let count = 0
+    let bytes = 0
     for (; count < this.#queue.length && bytes < batchBytesMax; count++) bytes += this.#queue[count]!.value.length
-    const partition = topic.partitions[0] as PartitionStore
+    const partition = topic.partitions[0] as PartitionApi
     const outcome = await routing.append(topic, partition, this.#queue.slice(0, count), clock.nowMs())
     if (outcome.error !== 'NONE') return outcome.message || outcome.error
     this.#queue.splice(0, count)

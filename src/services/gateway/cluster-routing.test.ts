@@ -149,7 +149,9 @@ test('the text protocol works across nodes: REGISTER, PUT and GET may each go to
       raft: () => assert.fail('nobody asks'),
       address: () => '',
     })
-  const [one, two, three] = [text(1), text(2), text(3)]
+  const one = text(1)
+  const two = text(2)
+  const three = text(3)
   const topic = 'logs'
   assert.equal((await passing(all, one.run({ do: 'register', topic }))).text, 'OK')
   for (const payload of ['a', 'b']) {

@@ -6,7 +6,7 @@ import type { NodeId, Offset } from '../../base/ids.ts'
 import { emptyRope } from '../../base/rope.ts'
 import { nothingFound, type ReadResult, upToStable } from '../../broker/records/fetch-read.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
-import type { AbortedTransaction, AppendOutcome, PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import type { AbortedTransaction, AppendOutcome, PartitionApi, Storage, Topic } from '../../engine/api/storage.ts'
 import type { ProducerIdAllocator } from '../../engine/producer-ids.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
@@ -95,7 +95,7 @@ export class ClusterRouting implements Routing {
 
   append(
     topic: Topic,
-    { index }: PartitionStore,
+    { index }: PartitionApi,
     records: readonly RecordDraft[],
     _nowMs?: number,
     isExempt = false,
@@ -104,7 +104,7 @@ export class ClusterRouting implements Routing {
     return this.#appends.append(topic, index, records, isExempt, keepsTrying)
   }
 
-  async read(topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<ReadResult> {
+  async read(topic: Topic, partition: PartitionApi, request: RoutedRead): Promise<ReadResult> {
     const { index } = partition
     if (!this.leads(topic, index)) return this.#readUntilAborted(topic, index, request)
     const found = await this.#deps.local.read(topic, partition, request)
@@ -159,7 +159,7 @@ export class ClusterRouting implements Routing {
     return ask.isCommitted ? upToStable(told) : told
   }
 
-  async offsetNear(topic: Topic, partition: PartitionStore, nearMs: number): Promise<FoundOffset | null> {
+  async offsetNear(topic: Topic, partition: PartitionApi, nearMs: number): Promise<FoundOffset | null> {
     const { index, leader } = partition
     if (this.leads(topic, index)) return this.#deps.local.offsetNear(topic, partition, nearMs)
     const request = { topicId: topic.id, index, timestampMs: nearMs }
@@ -169,7 +169,7 @@ export class ClusterRouting implements Routing {
     return { error: 'NONE', offset: found.offset < 0 ? null : (found.offset as Offset) }
   }
 
-  async views(partitions: readonly PartitionStore[]): Promise<readonly PartitionView[]> {
+  async views(partitions: readonly PartitionApi[]): Promise<readonly PartitionView[]> {
     const facts = await this.facts(partitions.map(partition => ({ partition, timeOf: -1 })))
     return partitions.map((partition, i) => viewOf(partition, facts[i] ?? null))
   }

@@ -27,7 +27,7 @@ import { findTopic } from '../../broker/request/find-partition.ts'
 import { clientAddressesOf, hostSeen } from '../../cluster/metadata.ts'
 import type { Done, FaultHooks, Refused } from '../../engine/api/refusals.ts'
 import { refusalUnlessFatal } from '../../engine/api/refusals.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { ScanJob, Scanned, ScanRefused } from '../../io/record-scan.ts'
@@ -276,10 +276,10 @@ export class Gateway {
       const found = this.#topic(accessRules.produce, topic)
       if (found.error !== 'NONE') return found
       const index = partition ?? this.partitionFor(found.topic, records[0]?.key ?? null)
-      const store = this.#partition(found.topic, index)
-      if ('error' in store) return store
+      const log = this.#partition(found.topic, index)
+      if ('error' in log) return log
       if (records.length === 0) return { error: 'INVALID_RECORD', message: 'There is no record to append.' }
-      const outcome = await this.#append(found.topic, store, records, keepsTrying)
+      const outcome = await this.#append(found.topic, log, records, keepsTrying)
       if (outcome.error !== 'NONE') return { error: outcome.error, message: outcome.message }
       const { baseOffset, logAppendTimeMs } = outcome
       return { error: 'NONE', partition: index, baseOffset, logAppendTimeMs }
@@ -325,8 +325,8 @@ export class Gateway {
         if (refusal !== null) return { ...refusal, next: null }
         const found = this.#topic(accessRules.fetch, topic)
         if (found.error !== 'NONE') return { ...found, next: null }
-        const store = this.#partition(found.topic, partition)
-        return 'error' in store ? { ...store, next: null } : readRecords(this.#deps, found.topic, store, ask)
+        const log = this.#partition(found.topic, partition)
+        return 'error' in log ? { ...log, next: null } : readRecords(this.#deps, found.topic, log, ask)
       },
       { next: null },
     )
@@ -337,9 +337,9 @@ export class Gateway {
     return this.#attempt('read', async () => {
       const allowed = this.readable(ask.topic)
       if (allowed.error !== 'NONE') return allowed
-      const store = this.#partition(allowed.topic, ask.partition)
-      if ('error' in store) return store
-      const found = await findBatches(this.#deps, allowed.topic, store, ask)
+      const log = this.#partition(allowed.topic, ask.partition)
+      if ('error' in log) return log
+      const found = await findBatches(this.#deps, allowed.topic, log, ask)
       return found.error === 'NONE' ? { error: 'NONE', found } : refuse(found.error, `${ask.topic}-${ask.partition}`)
     })
   }
@@ -377,19 +377,14 @@ export class Gateway {
       if (refusal !== null) return refusal
       const found = this.#topic(accessRules.listOffsets, topic)
       if (found.error !== 'NONE') return found
-      const store = this.#partition(found.topic, partition)
-      if ('error' in store) return store
-      const { error, offset } = await this.#offsetAt(found.topic, store, at, isCommitted)
+      const log = this.#partition(found.topic, partition)
+      if ('error' in log) return log
+      const { error, offset } = await this.#offsetAt(found.topic, log, at, isCommitted)
       return error === 'NONE' ? { error, offset } : refuse(error, `${topic}-${partition}`)
     })
   }
 
-  async #offsetAt(
-    topic: Topic,
-    partition: PartitionStore,
-    at: OffsetQuery,
-    isCommitted: boolean,
-  ): Promise<FoundOffset> {
+  async #offsetAt(topic: Topic, partition: PartitionApi, at: OffsetQuery, isCommitted: boolean): Promise<FoundOffset> {
     if (typeof at !== 'object') return offsetAt(this.#authorizedContext(), topic, partition, at, isCommitted)
     const near = await this.#deps.routing.offsetNear(topic, partition, at.nearMs)
     // If the approximate lookup is unavailable, use the exact one. Its result is valid too, and it follows a leader
@@ -401,11 +396,11 @@ export class Gateway {
    * Returns the log start offset and high watermark if this node leads the partition. Otherwise returns null; `marks`
    * gets them from the leader.
    */
-  marksHere(topic: Topic, partition: PartitionStore): OffsetBounds | null {
+  marksHere(topic: Topic, partition: PartitionApi): OffsetBounds | null {
     return this.#deps.routing.leads(topic, partition.index) ? partition : null
   }
 
-  marks(topic: Topic, partition: PartitionStore): Promise<Done<OffsetBounds>> {
+  marks(topic: Topic, partition: PartitionApi): Promise<Done<OffsetBounds>> {
     return this.#attempt<Done<OffsetBounds>>('marks', async () => {
       const { error, ...marks } = await marksOf(this.#authorizedContext(), topic, partition)
       return error === 'NONE' ? { error, ...marks } : refuse(error, `${topic.name}-${partition.index}`)
@@ -413,7 +408,7 @@ export class Gateway {
   }
 
   /** Returns the leaders' views of the partitions, in the given order. */
-  views(partitions: readonly PartitionStore[]): Promise<readonly PartitionView[]> {
+  views(partitions: readonly PartitionApi[]): Promise<readonly PartitionView[]> {
     return this.#deps.routing.views(partitions)
   }
 
@@ -453,8 +448,8 @@ export class Gateway {
       if (refusal !== null) return refusal
       const found = this.#topic(topicRules.read, topic)
       if (found.error !== 'NONE') return found
-      const store = this.#partition(found.topic, partition)
-      if ('error' in store) return store
+      const log = this.#partition(found.topic, partition)
+      if ('error' in log) return log
       const error = await commitOffset(this.#authorizedContext(), groupId, found.topic, { partition, offset, metadata })
       return error === 'NONE' ? { error } : refuse(error, groupId)
     })
@@ -521,7 +516,7 @@ export class Gateway {
     })
   }
 
-  #append(topic: Topic, partition: PartitionStore, records: readonly NewRecord[], keepsTrying?: () => boolean) {
+  #append(topic: Topic, partition: PartitionApi, records: readonly NewRecord[], keepsTrying?: () => boolean) {
     const nowMs = this.#deps.clock.nowMs()
     const dated = records.map(record => ({ ...record, timestampMs: record.timestampMs ?? nowMs }))
     return this.#deps.routing.append(topic, partition, dated, nowMs, false, keepsTrying)
@@ -549,7 +544,7 @@ export class Gateway {
     return topic === 'UNKNOWN_TOPIC_OR_PARTITION' ? unknownTopic(name) : refuse(topic, name)
   }
 
-  #partition(topic: Topic, index: number): PartitionStore | Refused {
+  #partition(topic: Topic, index: number): PartitionApi | Refused {
     const partition = topic.partitions[index]
     if (partition !== undefined) return partition
     const count = topic.partitions.length

@@ -6,14 +6,14 @@ import type { NodeId, Offset } from '../../base/ids.ts'
 import type { RecordTimestampCache } from '../../broker/records/record-timestamp-cache.ts'
 import { type Handler, internalHandler } from '../../broker/request/handler.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
-import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { PartitionApi, Storage } from '../../engine/api/storage.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
 import { nodeApi } from '../../wire/internal/peer-api.ts'
 import { array, int16, int32, int64, struct, uuid } from '../../wire/messages/schema.ts'
 
 /** The displayed state of a partition, whichever node leads it. */
 export type PartitionView = Pick<
-  PartitionStore,
+  PartitionApi,
   | 'index'
   | 'leader'
   | 'leaderEpoch'
@@ -44,7 +44,7 @@ export interface LeaderFacts {
 export const nothingToRead = -2
 
 export interface FactsQuery {
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   /** Requests the timestamp of the first record at or after this offset. -1 requests no timestamp. */
   readonly timeOf: number
 }
@@ -72,12 +72,12 @@ type Leased = Pick<Storage, 'nodeId' | 'isLeased'>
  * Whether this node leads the partition and knows its offsets. A leader that is not ready has an end offset that is too
  * low, and one without a lease may have been replaced.
  */
-export function isCurrentLeader({ nodeId, isLeased }: Leased, partition: PartitionStore): boolean {
+export function isCurrentLeader({ nodeId, isLeased }: Leased, partition: PartitionApi): boolean {
   return partition.leader === nodeId && partition.isReady && (isLeased || partition.isIrreplaceable)
 }
 
 /** Whether `view` is the leader's. Otherwise it is this node's own replica, which may be far behind or empty. */
-export function isKnown(node: Leased, partition: PartitionStore, view: PartitionView): boolean {
+export function isKnown(node: Leased, partition: PartitionApi, view: PartitionView): boolean {
   return view !== partition || isCurrentLeader(node, partition)
 }
 
@@ -151,7 +151,7 @@ export async function askFacts(
   return facts
 }
 
-export function viewOf(partition: PartitionStore, facts: LeaderFacts | null): PartitionView {
+export function viewOf(partition: PartitionApi, facts: LeaderFacts | null): PartitionView {
   if (facts === null) return partition
   const { index, leader, leaderEpoch, replicas, inSyncReplicas } = partition
   const { start: logStartOffset, end: highWatermark, bytes: storedBytes, openBytes: bytes, newestMs } = facts

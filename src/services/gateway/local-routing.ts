@@ -3,7 +3,7 @@ import { ropeOf } from '../../base/rope.ts'
 import { appendBatch, rulesOf, timedOutAppend } from '../../broker/records/append.ts'
 import { type ReadResult, readInOrder, upToStable, wantedFrom } from '../../broker/records/fetch-read.ts'
 import type { BrokerDeps } from '../../broker/request/context.ts'
-import type { AppendOutcome, PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { AppendOutcome, PartitionApi, Topic } from '../../engine/api/storage.ts'
 import { within } from '../../io/waits.ts'
 import { apis } from '../../wire/api-keys.ts'
 import { buildBatch, type RecordDraft } from '../../wire/build-batch.ts'
@@ -34,7 +34,7 @@ export class StandaloneRouting implements Routing {
 
   async append(
     topic: Topic,
-    partition: PartitionStore,
+    partition: PartitionApi,
     records: readonly RecordDraft[],
     nowMs: number,
     isExempt = false,
@@ -46,14 +46,14 @@ export class StandaloneRouting implements Routing {
     return (await within(this.#deps.clock, produceWaitMs, appending)) ?? timedOutAppend
   }
 
-  async read(_topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<ReadResult> {
+  async read(_topic: Topic, partition: PartitionApi, request: RoutedRead): Promise<ReadResult> {
     const found = await this.#readOrWait(partition, request)
     return request.isCommitted ? upToStable(found) : found
   }
 
   /** Reads, and waits if there are no records. Like a Fetch request, it holds no records while it waits. */
   async #readOrWait(
-    partition: PartitionStore,
+    partition: PartitionApi,
     { from, bytesMax, waitMs, isCommitted, signal }: RoutedRead,
   ): Promise<ReadResult> {
     const wanted = [wantedFrom(partition, from, bytesMax, { isCommitted })]
@@ -66,11 +66,11 @@ export class StandaloneRouting implements Routing {
     return (await readInOrder(wanted, bytesMax, changed))[0] as ReadResult
   }
 
-  async offsetNear(_topic: Topic, partition: PartitionStore, nearMs: number): Promise<FoundOffset> {
+  async offsetNear(_topic: Topic, partition: PartitionApi, nearMs: number): Promise<FoundOffset> {
     return { error: 'NONE', offset: await partition.offsetNearTime(nearMs) }
   }
 
-  async views(partitions: readonly PartitionStore[]): Promise<readonly PartitionView[]> {
+  async views(partitions: readonly PartitionApi[]): Promise<readonly PartitionView[]> {
     return partitions
   }
 

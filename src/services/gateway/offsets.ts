@@ -4,7 +4,7 @@ import { listOffsets } from '../../broker/handlers/list-offsets.ts'
 import { offsetCommit } from '../../broker/handlers/offset-commit.ts'
 import { unconfirmedOffsetFetch } from '../../broker/handlers/offset-fetch.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import { listOffsetsTimes } from '../../wire/messages/list-offsets.ts'
@@ -24,7 +24,7 @@ export interface TopicCommits {
 export async function offsetAt(
   context: RequestContext,
   topic: Topic,
-  partition: PartitionStore,
+  partition: PartitionApi,
   at: ExactQuery,
   isCommitted = false,
 ): Promise<FoundOffset> {
@@ -38,11 +38,7 @@ export async function offsetAt(
  * Looks the offset up directly on a standalone broker. ListOffsets refuses a partition that is not ready, and only the
  * request forwarder, which a standalone broker lacks, would retry that error.
  */
-async function standaloneOffsetAt(
-  partition: PartitionStore,
-  at: ExactQuery,
-  isCommitted: boolean,
-): Promise<FoundOffset> {
+async function standaloneOffsetAt(partition: PartitionApi, at: ExactQuery, isCommitted: boolean): Promise<FoundOffset> {
   if (at === 'earliest') return { error: 'NONE', offset: partition.logStartOffset }
   if (at === 'latest') {
     const offset = isCommitted ? partition.lastStableOffset : partition.highWatermark
@@ -54,7 +50,7 @@ async function standaloneOffsetAt(
 export async function marksOf(
   context: RequestContext,
   topic: Topic,
-  partition: PartitionStore,
+  partition: PartitionApi,
 ): Promise<{ readonly error: KafkaErrorName } & OffsetBounds> {
   const [first, last] = await Promise.all([
     offsetAt(context, topic, partition, 'earliest'),
@@ -68,7 +64,7 @@ export async function marksOf(
 export function listedOffsets(
   context: RequestContext,
   { name }: Topic,
-  partitions: readonly PartitionStore[],
+  partitions: readonly PartitionApi[],
   at: ExactQuery,
   isCommitted = false,
 ) {

@@ -18,7 +18,7 @@ import { offsetsTopicName } from '../../config/topic-names.ts'
 import type { FirstOffsets } from '../../coordinator/groups/classic/queries.ts'
 import type { GroupState, GroupType, ListedGroup } from '../../coordinator/groups/model/requests.ts'
 import type { StateUsage } from '../../coordinator/state/state-memory.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import { noNextRecord } from '../../engine/partition/next-record-time.ts'
 import { apis } from '../../wire/api-keys.ts'
 import type { ClusterNote } from '../../wire/internal/cluster-findings.ts'
@@ -93,7 +93,7 @@ export class BrokerOverview {
   }
 
   /** Returns the leaders' views of the partitions, in the given order. */
-  partitions(of: readonly PartitionStore[]): Promise<readonly PartitionView[]> {
+  partitions(of: readonly PartitionApi[]): Promise<readonly PartitionView[]> {
     return this.#deps.routing.views(of)
   }
 
@@ -211,9 +211,9 @@ export class BrokerOverview {
   /** Pairs a committed offset with its partition. Returns null if the topic was deleted or recreated. */
   #placed(committed: Committed): Placed | null {
     const { topic, partition, value } = committed
-    const store = this.#deps.storage.topicByName(topic)?.partitions[partition]
-    const isSame = store !== undefined && (value.topicId === noTopicId || store.topicId === value.topicId)
-    return isSame ? { committed, store } : null
+    const log = this.#deps.storage.topicByName(topic)?.partitions[partition]
+    const isSame = log !== undefined && (value.topicId === noTopicId || log.topicId === value.topicId)
+    return isSame ? { committed, log } : null
   }
 
   /**
@@ -223,12 +223,12 @@ export class BrokerOverview {
   async #factsOf(placed: readonly Placed[], lookups: LookupBudget): Promise<readonly (LeaderFacts | null)[]> {
     const { cluster, storage } = this.#deps
     if (cluster === null) return []
-    const asked = placed.map(({ store, committed }) => {
+    const asked = placed.map(({ log, committed }) => {
       const { offset } = committed.value
-      const first = Math.max(offset, store.logStartOffset) as Offset
-      const isWanted = store.leader !== storage.nodeId && !this.#times.has(store, first) && lookups.left > 0
+      const first = Math.max(offset, log.logStartOffset) as Offset
+      const isWanted = log.leader !== storage.nodeId && !this.#times.has(log, first) && lookups.left > 0
       if (isWanted) lookups.left--
-      return { partition: store, timeOf: isWanted ? offset : -1 }
+      return { partition: log, timeOf: isWanted ? offset : -1 }
     })
     const facts = await cluster.facts(asked)
     for (const [i, { partition, timeOf }] of asked.entries()) {
@@ -240,17 +240,17 @@ export class BrokerOverview {
     return facts
   }
 
-  async #behind({ store, committed }: Placed, facts: LeaderFacts | null, lookups: LookupBudget): Promise<GroupOffset> {
+  async #behind({ log, committed }: Placed, facts: LeaderFacts | null, lookups: LookupBudget): Promise<GroupOffset> {
     const { topic, partition, value } = committed
     const { offset, metadata } = value
-    const view = viewOf(store, facts)
+    const view = viewOf(log, facts)
     const { highWatermark: end, logStartOffset } = view
     // As in Kafka's tools, the lag includes records that were deleted before the group read them.
     const lag = lagIn(view, offset, 'withDeleted')
-    if (!isKnown(this.#deps.storage, store, view))
+    if (!isKnown(this.#deps.storage, log, view))
       return { topic, partition, offset, metadata, end, lag, lagSeconds: null, unknown: true }
     const first = Math.max(offset, logStartOffset) as Offset
-    const writtenMs = first >= end ? noNextRecord : await this.#times.of(store, first, view, lookups)
+    const writtenMs = first >= end ? noNextRecord : await this.#times.of(log, first, view, lookups)
     const lagSeconds = writtenMs === null ? null : Math.max(this.#deps.clock.nowMs() - writtenMs, 0) / 1000
     return { topic, partition, offset, metadata, end, lag, lagSeconds }
   }
@@ -286,7 +286,7 @@ type Committed = FirstOffsets['offsets'][number]
 
 interface Placed {
   readonly committed: Committed
-  readonly store: PartitionStore
+  readonly log: PartitionApi
 }
 
 interface Listed {

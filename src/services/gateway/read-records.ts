@@ -5,7 +5,7 @@ import { decodeRecords } from '../../broker/records/decode-records.ts'
 import type { ReadResult } from '../../broker/records/fetch-read.ts'
 import type { BrokerDeps } from '../../broker/request/context.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import { sleep } from '../../io/clock.ts'
 import type { Compute } from '../../io/compute.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
@@ -54,7 +54,7 @@ export const never: AbortSignal = new AbortController().signal
 export async function readRecords(
   deps: ReadDeps,
   topic: Topic,
-  partition: PartitionStore,
+  partition: PartitionApi,
   ask: ReadRequest,
 ): Promise<ReadDone> {
   const found = await findBatches(deps, topic, partition, ask)
@@ -90,7 +90,7 @@ export async function readRecords(
 export async function findBatches(
   deps: ReadDeps,
   topic: Topic,
-  partition: PartitionStore,
+  partition: PartitionApi,
   ask: ReadRequest,
 ): Promise<ReadResult> {
   const { clock, routing } = deps

@@ -13,7 +13,7 @@ import { findTopic } from '../../broker/request/find-partition.ts'
 import type { Handler } from '../../broker/request/handler.ts'
 import type { Route } from '../../engine/api/forward.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import type { Api } from '../../wire/api-keys.ts'
 import { coordinatorMoved, type KafkaErrorName, kafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { Body, Draft } from '../../wire/messages/schema.ts'
@@ -63,13 +63,13 @@ export function askCoordinator<A extends Api>(
 /** Sends one request to each leader. The result contains only the partitions whose leaders responded. */
 export async function askLeaders<A extends Api, Result extends Coded & { readonly partitionIndex: number }>(
   context: RequestContext,
-  partitions: readonly PartitionStore[],
+  partitions: readonly PartitionApi[],
   requestFor: (indexes: readonly number[]) => KafkaRequest<A>,
   resultsIn: (response: Draft<A['response']>) => readonly Result[],
 ): Promise<ReadonlyMap<number, Result>> {
   const { forwarder } = context.deps
   const asking = Array.from(Map.groupBy(partitions, ({ leader }) => leader).values(), async led => {
-    const { topicId, index } = led[0] as PartitionStore
+    const { topicId, index } = led[0] as PartitionApi
     const request = requestFor(led.map(one => one.index))
     const hasMoved = (response: Draft<A['response']>) =>
       resultsIn(response).every(one => forwarder.isLeaderStale(topicId, errorOf(one)))

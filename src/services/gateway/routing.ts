@@ -5,7 +5,7 @@
  */
 import type { Offset } from '../../base/ids.ts'
 import type { ReadResult } from '../../broker/records/fetch-read.ts'
-import type { AppendOutcome, PartitionStore, QuorumMember, Topic } from '../../engine/api/storage.ts'
+import type { AppendOutcome, PartitionApi, QuorumMember, Topic } from '../../engine/api/storage.ts'
 import type { RecordDraft } from '../../wire/build-batch.ts'
 import type { KafkaErrorName } from '../../wire/kafka-errors.ts'
 import type { TextCursorClient } from './cursor-client.ts'
@@ -25,20 +25,20 @@ export interface Routing {
    */
   append(
     topic: Topic,
-    partition: PartitionStore,
+    partition: PartitionApi,
     records: readonly RecordDraft[],
     nowMs: number,
     isExempt?: boolean,
     keepsTrying?: () => boolean,
   ): Promise<AppendOutcome>
-  read(topic: Topic, partition: PartitionStore, request: RoutedRead): Promise<ReadResult>
+  read(topic: Topic, partition: PartitionApi, request: RoutedRead): Promise<ReadResult>
   /**
-   * Looks up an approximate offset for a time at the leader (`PartitionStore.offsetNearTime`). Null if the leader is
+   * Looks up an approximate offset for a time at the leader (`PartitionApi.offsetNearTime`). Null if the leader is
    * unreachable or cannot serve the lookup.
    */
-  offsetNear(topic: Topic, partition: PartitionStore, nearMs: number): Promise<FoundOffset | null>
+  offsetNear(topic: Topic, partition: PartitionApi, nearMs: number): Promise<FoundOffset | null>
   /** Returns the leaders' views of the partitions, in the given order. */
-  views(partitions: readonly PartitionStore[]): Promise<readonly PartitionView[]>
+  views(partitions: readonly PartitionApi[]): Promise<readonly PartitionView[]>
   /** The metadata quorum as the controller knows it; null if the controller does not respond. */
   voters(): Promise<readonly Voter[] | null>
   /** Reaches the text protocol's cursors at a group's coordinator. Null on a standalone node, whose text service keeps them itself. */
@@ -66,4 +66,4 @@ export interface FoundOffset {
 /** A member of the metadata quorum. Unknown values are -1. */
 export type Voter = Pick<QuorumMember, 'nodeId' | 'logEndOffset' | 'lastFetchMs'>
 
-export type OffsetBounds = Pick<PartitionStore, 'logStartOffset' | 'highWatermark'>
+export type OffsetBounds = Pick<PartitionApi, 'logStartOffset' | 'highWatermark'>

@@ -131,7 +131,7 @@ async function advanceQueues(groupId: string, wanted: readonly SourceOffset[], d
   const read = await deps.groups.read(shareKind, groupId, compareWith)
   const { changed, ...kept } = isRefused(read) ? compareWith(null) : read
   if (changed.length === 0) return kept
-  const outcome = await deps.queueStore.local.reset(groupId, true, group =>
+  const outcome = await deps.queueStorage.local.reset(groupId, true, group =>
     compareWith(group).changed.map(({ topicId, partition, offset }) => ({
       topicId,
       partition,
@@ -139,7 +139,7 @@ async function advanceQueues(groupId: string, wanted: readonly SourceOffset[], d
     })),
   )
   if (isRefused(outcome)) return failure(outcome.error, outcome.message)
-  await deps.queueStore.tellLeaders(groupId, outcome.fenced)
+  await deps.queueStorage.tellLeaders(groupId, outcome.fenced)
   return kept
 }
 

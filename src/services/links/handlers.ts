@@ -6,7 +6,7 @@ import { peerConnection, type RequestContext } from '../../broker/request/contex
 import { findTopic } from '../../broker/request/find-partition.ts'
 import { type Handler, handler } from '../../broker/request/handler.ts'
 import { atNodes } from '../../engine/api/at-nodes.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import { copyOffsetsHandler } from './group-offsets.ts'
 import { linkTopicsHandler } from './linked-topics.ts'
 import {
@@ -71,7 +71,7 @@ function copyBatchesHandler(links: NodeLinks): Handler {
   })
 }
 
-function partitionOf(asked: CopyRequest, context: RequestContext): PartitionStore | ReturnType<typeof failure> {
+function partitionOf(asked: CopyRequest, context: RequestContext): PartitionApi | ReturnType<typeof failure> {
   const topic = findTopic(context, accessRules.produce, true, '', asked.topicId)
   if (topic === 'UNKNOWN_TOPIC_ID') return failure(topic, 'the copy has been deleted')
   if (typeof topic === 'string' || !context.deps.access.check(context.principal, alter, topic.name))

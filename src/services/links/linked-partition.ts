@@ -9,7 +9,7 @@
 import type { Offset } from '../../base/ids.ts'
 import { peekRope } from '../../base/rope.ts'
 import type { LinkState } from '../../config/topic-link.ts'
-import type { PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { PartitionApi, Storage } from '../../engine/api/storage.ts'
 import { markerBatch } from '../../engine/partition/transactions.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { within } from '../../io/waits.ts'
@@ -41,7 +41,7 @@ const undecided = (count: number, end: number) =>
   `the source may have deleted the outcome of ${count} open transactions, and only this copy has the records before offset ${end}`
 
 export class LinkedPartition {
-  readonly #store: PartitionStore
+  readonly #store: PartitionApi
   readonly #storage: Pick<Storage, 'topicById'>
   readonly #clock: Clock
   #isBusy = false
@@ -49,7 +49,7 @@ export class LinkedPartition {
   #hasRecords = false
   #news = { leaderEpoch: -1, copiedMs: 0, sourceEnd: -1, problem: null as string | null }
 
-  constructor(store: PartitionStore, storage: Pick<Storage, 'topicById'>, clock: Clock) {
+  constructor(store: PartitionApi, storage: Pick<Storage, 'topicById'>, clock: Clock) {
     this.#store = store
     this.#storage = storage
     this.#clock = clock
@@ -136,7 +136,8 @@ export class LinkedPartition {
       if ((await store.deleteRecords(end)).logStartOffset < end) return timedOut
     }
     const rest = aborts.length === 0 ? found : batchesOf(request, end + aborts.length)
-    const [batches, problem] = [[...aborts, ...rest.batches], rest.problem]
+    const batches = [...aborts, ...rest.batches]
+    const problem = rest.problem
     // Offsets before the first record ever copied are not part of the log.
     const startsLater = sourceStart >= end && sourceStart > store.logStartOffset && (await this.#isEmpty())
     const refusal = await this.#append(batches, 'linked', untilMs)

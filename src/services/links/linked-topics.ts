@@ -14,14 +14,8 @@ import { audit, auditTopicCreation } from '../../broker/request/audit.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { handler } from '../../broker/request/handler.ts'
 import { waitMsWithin } from '../../broker/request/timeouts.ts'
-import {
-  type BrokerConfigs,
-  checkTopicConfigs,
-  conflictIn,
-  defaultOf,
-  topicDefinition,
-  topicSettings,
-} from '../../config/configs.ts'
+import { topicDefinition } from '../../config/config-definitions.ts'
+import { type BrokerConfigs, checkTopicConfigs, conflictIn, defaultOf, topicSettings } from '../../config/configs.ts'
 import { queueHoldsIn } from '../../config/queue-defaults.ts'
 import { completionIn, isLocalConfig, withCompletion, withLink, withSourceConfigs } from '../../config/topic-link.ts'
 import type { Topic } from '../../engine/api/storage.ts'

@@ -14,7 +14,7 @@ import { asPromoted, asPromoting, isLinked } from '../../config/topic-link.ts'
 import { atNodes } from '../../engine/api/at-nodes.ts'
 import type { RequestForwarder } from '../../engine/api/forward.ts'
 import { LedPartitions, type PartitionWork } from '../../engine/api/led-partitions.ts'
-import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Storage, Topic } from '../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../io/clock.ts'
 import { ServiceLifetime } from '../../io/lifetime.ts'
 import type { ClusterNote } from '../../wire/internal/cluster-findings.ts'
@@ -45,7 +45,7 @@ const retryMs = 100
 export class NodeLinks {
   readonly #lifetime: ServiceLifetime
   readonly #deps: NodeLinksDeps
-  readonly #partitions = new WeakMap<PartitionStore, LinkedPartition>()
+  readonly #partitions = new WeakMap<PartitionApi, LinkedPartition>()
   readonly #led: LedPartitions<PartitionWork>
   readonly #finishing = new Map<TopicId, Promise<void>>()
 
@@ -66,7 +66,7 @@ export class NodeLinks {
     this.#lifetime.end()
   }
 
-  partition(store: PartitionStore): LinkedPartition {
+  partition(store: PartitionApi): LinkedPartition {
     const known = this.#partitions.get(store) ?? new LinkedPartition(store, this.#deps.storage, this.#deps.clock)
     this.#partitions.set(store, known)
     return known
@@ -119,7 +119,7 @@ export class NodeLinks {
     return stateNow() === 'promoted'
   }
 
-  finishHere(store: PartitionStore): Promise<FinishResult> {
+  finishHere(store: PartitionApi): Promise<FinishResult> {
     return this.partition(store).finish(this.#deps.clock.monotonicMs() + finishMsMax)
   }
 
@@ -138,7 +138,7 @@ export class NodeLinks {
 
   async #collectEnds({ id: topicId, version, configs, partitions }: Topic): Promise<void> {
     const { storage, forwarder } = this.#deps
-    const results = await atNodes<PartitionStore, FinishResult>(partitions, {
+    const results = await atNodes<PartitionApi, FinishResult>(partitions, {
       self: storage.nodeId,
       nodeOf: ({ leader }) => leader,
       here: store => this.finishHere(store),
@@ -163,7 +163,7 @@ export class NodeLinks {
     }
   }
 
-  #ledOf({ settings, partitions }: Topic): PartitionStore[] {
+  #ledOf({ settings, partitions }: Topic): PartitionApi[] {
     return isLinked(settings) ? partitions.filter(({ isReady }) => isReady) : []
   }
 

@@ -139,10 +139,10 @@ async function unretriedRanges(context: RequestContext, groupId: string) {
   if (found.error !== 'NONE') return found
   const { name, topic } = found
   if (topic === null) return { ...done, deadLetterTopic: name, topicId: null, ranges: [], isDead: () => false }
-  const { queueStore, storage } = context.deps
+  const { queueStorage, storage } = context.deps
   const [own, ofRetries] = await Promise.all([
-    queueStore.summaries(groupId),
-    queueStore.summaries(retryGroupPrefix + groupId),
+    queueStorage.summaries(groupId),
+    queueStorage.summaries(retryGroupPrefix + groupId),
   ])
   for (const { error } of [own, ofRetries]) {
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND')

@@ -120,7 +120,7 @@ test('a named topic keeps the dead jobs of each group that shares it, and outlas
   await t.add('b')
   await t.work('reject')
   await t.clock.run(1_000)
-  assert.equal((await t.run(t.node.broker.queueStore.deleteGroup(groupId))).error, 'NONE')
+  assert.equal((await t.run(t.node.broker.queueStorage.deleteGroup(groupId))).error, 'NONE')
   assert.equal(await t.kept(deadLetters), 0)
 })
 
@@ -235,7 +235,7 @@ test('deleting a queue deletes its dead jobs, and ends its hold', async () => {
   await t.work('reject')
   await t.add('b')
   assert.deepEqual(await t.dead(), ['a'])
-  assert.equal((await t.run(t.node.broker.queueStore.deleteGroup(groupId))).error, 'NONE')
+  assert.equal((await t.run(t.node.broker.queueStorage.deleteGroup(groupId))).error, 'NONE')
   assert.deepEqual([await t.kept(), t.node.engine.topicByName(ownLetters)], [0, undefined])
 })
 
@@ -260,7 +260,7 @@ test('health names a queue that holds more than a tenth of the disk', async cont
 for (const node of [1, 3]) {
   test(`a queue is not deleted while a worker waits or has a job, and a later take does not start it anew (node ${node})`, async () => {
     await using world = await QueueWorld.start({ nodes: node })
-    const remove = async () => (await world.until(world.broker().queueStore.deleteGroup(groupId))).error
+    const remove = async () => (await world.until(world.broker().queueStorage.deleteGroup(groupId))).error
     const open = async () => ok(await world.until(world.queues(node).setup(groupId, { topic })))
     await open()
     const waiting = world.queues(node).take({ groupId, topic, waitMs: 20_000 })
@@ -276,7 +276,7 @@ for (const node of [1, 3]) {
       error: 'GROUP_ID_NOT_FOUND',
       message: 'The queue workers was deleted. Open it to start anew.',
     })
-    assert.equal((await world.until(world.broker().queueStore.summaries(groupId))).error, 'GROUP_ID_NOT_FOUND')
+    assert.equal((await world.until(world.broker().queueStorage.summaries(groupId))).error, 'GROUP_ID_NOT_FOUND')
     await open()
     assert.deepEqual(valuesOf(await world.take({ waitMs: 1_000 }, node)), ['a'])
   })

@@ -44,7 +44,7 @@ export async function refuseWrongGroup(
   if (topic === undefined || !maySee) return null
   const isDefault = groupId === topicName
   if (isDefault && (groupConfigs.isConfigured(groupId) || topic.settings.keptFor.includes(groupId))) return null
-  const { error, queues, isUnused } = await deps.queueStore.summaries(groupId)
+  const { error, queues, isUnused } = await deps.queueStorage.summaries(groupId)
   if (isUnknown(error)) return unsure
   if (queues.some(({ topicId }) => topicId === topic.id) && !(isDefault && isUnused === true)) return null
   const isOther = (id: string) => id !== groupId && caller.permits(accessRules.describeGroups, id)
@@ -59,7 +59,7 @@ export async function refuseWrongGroup(
 /** For a request that names no topic: refuses a group that does not exist, or is the wrong one for the topic of its name. */
 export async function refuseMissingGroup(caller: Gateway, deps: BrokerDeps, groupId: string): Promise<Refused | null> {
   if (!caller.permits(accessRules.describeGroups, groupId)) return null
-  const { error, queues } = await deps.queueStore.summaries(groupId)
+  const { error, queues } = await deps.queueStorage.summaries(groupId)
   if (isUnknown(error)) return unsure
   const namesake = deps.storage.topicByName(groupId)
   if (namesake !== undefined && queues.every(({ topicId }) => topicId === namesake.id)) {
@@ -92,7 +92,9 @@ async function someGroupsOf(deps: BrokerDeps, topic: Topic, isWanted: (groupId: 
   const found: string[] = []
   let isSilent = false
   for (let at = 0; at < ids.length && found.length <= namedMax && !isSilent; at += groupsAtOnce) {
-    const asking = ids.slice(at, at + groupsAtOnce).map(async id => ({ id, ...(await deps.queueStore.summaries(id)) }))
+    const asking = ids
+      .slice(at, at + groupsAtOnce)
+      .map(async id => ({ id, ...(await deps.queueStorage.summaries(id)) }))
     for (const { id, error, queues } of await Promise.all(asking)) {
       if (queues.some(({ topicId }) => topicId === topic.id)) found.push(id)
       isSilent ||= isUnknown(error)

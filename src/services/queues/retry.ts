@@ -11,7 +11,7 @@
 import { addressOf, outdatedAmong } from '../../broker/queues/dead-letters.ts'
 import type { NamedLetter } from '../../broker/queues/revived-jobs.ts'
 import { retryGroupPrefix } from '../../coordinator/groups/model/internal-groups.ts'
-import type { QueueStore } from '../../coordinator/groups/share/queue-store.ts'
+import type { QueueStorage } from '../../coordinator/groups/share/queue-storage.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
 import { failure, failureIn, leaderSilent } from '../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../engine/api/storage.ts'
@@ -28,7 +28,7 @@ import { replacedAmong } from './replaced-jobs.ts'
 export interface DeadLetterRetryDeps {
   readonly storage: Storage
   readonly clock: Clock
-  readonly store: QueueStore
+  readonly queueStorage: QueueStorage
   readonly leaders: Pick<QueueLeaderRouter, 'describe' | 'lock' | 'retry' | 'acknowledge' | 'changeJobs'>
   readonly handles: Pick<JobHandles, 'find'>
   /** The letters are handled without requeuing their jobs. */
@@ -201,12 +201,12 @@ export class DeadLetterRetry {
 
   /** Requeues the records of the dead letters. Adds to `handled` the dead letters that need no further retry. */
   async #revive(letters: readonly Letter[], handled: Set<Letter>, skipsReplaced = false): Promise<Refused | null> {
-    const { storage, store, handles, refuseSource, discards } = this.#deps
+    const { storage, queueStorage, handles, refuseSource, discards } = this.#deps
     if (letters.length === 0) return null
     // Catch up with the metadata first, because a dead letter whose source topic is unknown to this node is skipped
     // permanently.
     if (!(await storage.catchUp())) return leaderSilent
-    const { error, queues } = await store.summaries(this.#groupId)
+    const { error, queues } = await queueStorage.summaries(this.#groupId)
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND')
       return failure(error, `The coordinator of ${this.#groupId} does not respond; try again.`)
     const isOutdated = outdatedAmong(queues)

@@ -395,7 +395,7 @@ export class QueueService {
   }
 
   async #refuseIfNoQueue(groupId: string, { id, name }: Topic): Promise<Refused | null> {
-    const { error, queues } = await this.#deps.store.summaries(groupId)
+    const { error, queues } = await this.#deps.queueStorage.summaries(groupId)
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return coordinatorUnavailable(groupId, error)
     if (queues.some(({ topicId }) => topicId === id)) return null
     return failure('GROUP_ID_NOT_FOUND', `The group ${groupId} has no queue on ${name}. Check the name of the group.`)
@@ -416,11 +416,11 @@ export class QueueService {
   }
 
   async #create(groupId: string, name: string): Promise<Done> {
-    const { store, leaders, clock } = this.#deps
+    const { queueStorage, leaders, clock } = this.#deps
     const found = refuseCreation(this.#gateway, groupId) ?? (await this.#gateway.authorized(topicRules.describe, name))
     if (found.error !== 'NONE') return found
     const { topic } = found
-    const { queues } = await store.summaries(groupId)
+    const { queues } = await queueStorage.summaries(groupId)
     if (queues.some(({ topicId }) => topicId === topic.id)) return done
     const all = topic.partitions.map(({ index }) => ({ partition: index, isStored: false }))
     for (const untilMs = clock.monotonicMs() + leaderWaitMsMax; ; await sleep(clock, createRetryMs)) {
@@ -443,13 +443,13 @@ export class QueueService {
   }
 
   async #describe(groupId: string, name: string | undefined, scrape?: Scrape): Promise<Done<DescribedQueue>> {
-    const { storage, store } = this.#deps
+    const { storage, queueStorage } = this.#deps
     const refusal = this.#refuseGroup(accessRules.describeGroups, groupId)
     if (refusal !== null) return refusal
     const named = name === undefined ? null : await this.#gateway.authorized(topicRules.describe, name)
     if (named !== null && named.error !== 'NONE') return named
     const noGroup = failure('GROUP_ID_NOT_FOUND', `There is no share group ${groupId}.`)
-    const { error, queues, isUnused } = await store.summaries(groupId)
+    const { error, queues, isUnused } = await queueStorage.summaries(groupId)
     if (error === 'GROUP_ID_NOT_FOUND' && named === null) return noGroup
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return coordinatorUnavailable(groupId, error)
     const stored = new Set(queues.map(({ topicId, partition }) => `${topicId} ${partition}`))

@@ -11,7 +11,7 @@ import { resourceTypes } from '../../broker/admin/config-resources.ts'
 import { incrementalAlterConfigs } from '../../broker/handlers/incremental-alter-configs.ts'
 import type { RequestContext } from '../../broker/request/context.ts'
 import { topicSettings } from '../../config/configs.ts'
-import { keyConcurrencyMax } from '../../config/group-config-table.ts'
+import { keyConcurrencyMax } from '../../config/group-config-list.ts'
 import { groupConfig } from '../../config/group-configs.ts'
 import { expiringConfig, listedAs, queueMark } from '../../config/queue-defaults.ts'
 import { newTopicNameProblem } from '../../config/topic-names.ts'
@@ -211,7 +211,7 @@ function updateHold(gateway: Gateway, context: RequestContext, groupId: string, 
 
 /** Whether Kafka's share consumers have started the group, which then keeps Kafka's defaults. */
 async function isOfKafka({ deps }: RequestContext, groupId: string): Promise<boolean> {
-  return (await deps.queueStore.summaries(groupId)).isKafka === true
+  return (await deps.queueStorage.summaries(groupId)).isKafka === true
 }
 
 /** The changes that an existing topic needs, or without `topic` the configs of a new one. */

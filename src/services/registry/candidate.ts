@@ -43,7 +43,8 @@ export class Candidate {
 
   /** The schema as it would be stored, and why it is not valid. */
   async identified(): Promise<StoredSchema & { readonly problem: string | null }> {
-    const [identity, former] = [await this.#identify(), await this.#former()]
+    const identity = await this.#identify()
+    const former = await this.#former()
     const { hash, text } = former && this.#view.stored.hasHash(former.hash) ? former : identity
     return { hash, text, problem: identity.problem, type: this.#source.type, references: this.#references }
   }
@@ -83,7 +84,8 @@ export class Candidate {
     // Java reads the text of a descriptor, whose indexes may differ.
     const same = this.#given.client === 'java' && isSerialized(this.#source) ? undefined : withText(this.#source.text)
     if (same !== undefined || versions.length === 0) return same
-    const [{ text, hash }, former] = [await this.#identify(), await this.#former()]
+    const { text, hash } = await this.#identify()
+    const former = await this.#former()
     return find(one => one.hash === former?.hash) ?? withText(text) ?? find(one => one.hash === hash)
   }
 
@@ -138,7 +140,8 @@ export class Candidate {
 
   /** Why the schema may not follow these versions. Only a transitive level considers more than the last. */
   async conflicts(level: string, versions: readonly SubjectVersion[]): Promise<string[]> {
-    const [view, own] = [this.#view, this.#source]
+    const view = this.#view
+    const own = this.#source
     await this.parsed()
     if (level === 'NONE') return []
     for (const { id, version } of level.endsWith('_TRANSITIVE') ? versions.toReversed() : versions.slice(-1)) {

@@ -18,7 +18,8 @@ export function paged<T>(
   { offset = 0, limit = -1 }: Fields,
   describe = (one: T): unknown => one,
 ): List {
-  const [from, count] = [numberIn(offset, 'offset', 0), numberIn(limit, 'limit', -1)]
+  const from = numberIn(offset, 'offset', 0)
+  const count = numberIn(limit, 'limit', -1)
   const page = Iterator.from(all)
     .drop(from)
     .take(count < 0 ? Infinity : count)
@@ -38,7 +39,8 @@ export async function* inTurns(list: List, turns: Turns): List {
 
 /** The list as JSON. Only the last chunk is shorter than `chunkChars`. */
 export async function* chunksOf(list: List, before = '', after = ''): AsyncGenerator<string, void> {
-  let [chunk, separator] = [`${before}[`, '']
+  let chunk = `${before}[`
+  let separator = ''
   for await (const one of list) {
     chunk += separator
     separator = ','

@@ -29,7 +29,8 @@ function filled(count: number, registry = new StoredRegistry(() => {})): StoredR
 
 /** Returns the operation's result, and how often it yielded to the event loop. */
 async function serve({ broker, clock }: TestBroker, key: string, given: object = {}) {
-  let [isDone, yields] = [false, 0]
+  let isDone = false
+  let yields = 0
   const serving = serveRegistry(broker.gateway('User:a'), key, given).finally(() => (isDone = true))
   for (await settle(); !isDone; await settle()) {
     yields++

@@ -156,7 +156,8 @@ const operations = {
       const versions = view.versions(subject)
       const latest = versions.at(-1)
       if (latest === undefined) return []
-      const [{ type }, { id, version }] = [view.schemaOf(latest), latest]
+      const { type } = view.schemaOf(latest)
+      const { id, version } = latest
       return [{ subject, type, id, version, versions: versions.length, compatibility: view.setting('level', subject) }]
     })
     return paged(all, { limit }, one => view.whenDurable(view.stored.subject(one.subject).revision).then(() => one))
@@ -275,11 +276,9 @@ async function listVersions(view: RegistryView, subject: string, given: Fields) 
 }
 
 async function readVersion(view: RegistryView, given: Fields) {
-  const [subject, version, withDeleted] = [
-    subjectIn(given['subject']),
-    versionIn(given['version']),
-    isSet(given['deleted']),
-  ]
+  const subject = subjectIn(given['subject'])
+  const version = versionIn(given['version'])
+  const withDeleted = isSet(given['deleted'])
   // Consumers resolve references by version number. Like a known id, that works without a controller.
   const isKnown = view.versions(subject, withDeleted).some(one => one.version === version)
   const isCurrent = await view.context.deps.storage.catchUp()

@@ -44,13 +44,17 @@ export function listSessions({
     const { sessions: all, unreached } = await sessions.list()
     const byUser = Map.groupBy(all, ({ principal }) => userOf(principal) ?? '')
     const users = [...byUser].flatMap(([name, own]) => {
-      // A session of an earlier password stays in the table until its next use.
+      // A session of an earlier password stays in the map until its next use.
       const current = keysHashOf(storage.security.state.users.get(name)?.credentials)
       const valid = own.filter(({ keysHash }) => keysHash === null || keysHash === current)
       if (valid.length === 0 || !isInReach(context, caller, name)) return []
       const [{ displayName, groups, usedAtMs }] = valid.sort((a, b) => b.usedAtMs - a.usedAtMs) as [OpenSession]
       return {
-        ...{ name, displayName: displayName || null, groups, usedAtMs, sessions: valid.length },
+        name,
+        displayName: displayName || null,
+        groups,
+        usedAtMs,
+        sessions: valid.length,
         isSuper: valid.some(session => acls.hasSuperName(session)),
         expiresAtMs: Math.max(...valid.map(({ expiresAtMs }) => expiresAtMs)),
       }

@@ -4,7 +4,7 @@ import type { NodeId } from '../../base/ids.ts'
 import { Prng } from '../../base/prng.ts'
 import { sleep } from '../../io/clock.ts'
 import { ManualClock } from '../../io/testing/clock.ts'
-import { type Session, SessionTable, sessionBounds, sessionIdOf } from '../../security/sessions.ts'
+import { type Session, SessionMap, sessionBounds, sessionIdOf } from '../../security/sessions.ts'
 import type { AskNode } from '../../wire/internal/peer-api.ts'
 import { ConsoleSessions } from './console-sessions.ts'
 
@@ -82,7 +82,8 @@ class Nodes {
 describe("ending all of a user's console sessions", () => {
   it('takes effect on every node, also for a session that the requesting node did not know', async () => {
     const nodes = new Nodes(3)
-    const [known, other] = [await nodes.begin(1), await nodes.begin(1, 'bob')]
+    const known = await nodes.begin(1)
+    const other = await nodes.begin(1, 'bob')
     nodes.cutOff = 3
     const unknown = await nodes.begin(3)
     nodes.cutOff = null
@@ -121,7 +122,8 @@ describe('a console session', () => {
 
   it('ends after an hour without use at any node, and after twelve hours in any case', async () => {
     const { clock, begin, isOpen } = new Nodes(2)
-    const [used, unused] = [await begin(1), await begin(1)]
+    const used = await begin(1)
+    const unused = await begin(1)
     const stepMs = unusedMsMax - usePrecisionMs
     for (let step = 1; step * stepMs < lifetimeMsMax; step++) {
       clock.jumpWall(stepMs)
@@ -147,7 +149,9 @@ describe('a console session', () => {
 
   it("over the per-user limit evicts that user's least recently used session on all nodes", async () => {
     const { begin, isOpen } = new Nodes(2)
-    const [other, kept, dropped] = [await begin(1, 'bob'), await begin(2), await begin(2)]
+    const other = await begin(1, 'bob')
+    const kept = await begin(2)
+    const dropped = await begin(2)
     assert.ok(await isOpen(1, kept))
     for (let count = 2; count <= perUserMax; count++) await begin(1)
     for (const id of [1, 2])
@@ -156,7 +160,7 @@ describe('a console session', () => {
 
   it('is stored in a table that limits the number of both open and ended sessions', () => {
     const clock = new ManualClock()
-    const table = new SessionTable(clock)
+    const map = new SessionMap(clock)
     const usedAtMs = clock.nowMs()
     const entryOf = (index: number) => ({
       id: `${index}`,
@@ -165,10 +169,10 @@ describe('a console session', () => {
       expiresAtMs: usedAtMs + 1 + index,
       usedAtMs,
     })
-    table.merge(Array.from({ length: sessionsMax + endedMax + 1 }, (_, index) => entryOf(index)))
-    assert.equal(table.size, sessionsMax + endedMax)
-    assert.deepEqual([table.has('0'), table.has('1')], [false, true])
-    assert.deepEqual([table.use(`${endedMax}`), table.use(`${endedMax + 1}`)?.id], [null, `${endedMax + 1}`])
+    map.merge(Array.from({ length: sessionsMax + endedMax + 1 }, (_, index) => entryOf(index)))
+    assert.equal(map.size, sessionsMax + endedMax)
+    assert.deepEqual([map.has('0'), map.has('1')], [false, true])
+    assert.deepEqual([map.use(`${endedMax}`), map.use(`${endedMax + 1}`)?.id], [null, `${endedMax + 1}`])
   })
 
   it('is copied to a restarted node, and is not sent again afterwards', async () => {
@@ -243,11 +247,11 @@ describe('the console sessions on three nodes under random faults', () => {
   it('agree on every login and logout', () => walks())
 
   it('disagree if a planted bug skips a change when nodes synchronize', async test => {
-    const { changesAfter } = SessionTable.prototype
+    const { changesAfter } = SessionMap.prototype
     test.mock.method(
-      SessionTable.prototype,
+      SessionMap.prototype,
       'changesAfter',
-      function (this: SessionTable, change: number, countMax: number) {
+      function (this: SessionMap, change: number, countMax: number) {
         return changesAfter.call(this, change + 1, countMax)
       },
     )

@@ -13,7 +13,7 @@ import {
   type OpenSession,
   type Proof,
   type Session,
-  SessionTable,
+  SessionMap,
   sessionBounds,
   sessionIdOf,
 } from '../../security/sessions.ts'
@@ -38,7 +38,7 @@ export interface ConsoleSessionsDeps {
 
 /** How far the exchange with another node has come. */
 interface Peer {
-  /** The id of that node's table, which is new after a restart. */
+  /** The id of that node's map, which is new after a restart. */
   tableId: string
   sent: number
   received: number
@@ -54,7 +54,7 @@ const waitMs = 1_000
 /** After this long without an exchange, as after a stall or a network partition, this node may have missed a logout. */
 const staleMs = 3_000
 const pageEntriesMax = 200
-/** Twice as many pages as a full table has. */
+/** Twice as many pages as a full map has. */
 const pagesMax = (2 * (sessionBounds.sessionsMax + sessionBounds.endedMax)) / pageEntriesMax
 /** How often `endAllOf` exchanges at most. Only a user who keeps logging in needs more than two rounds. */
 const endingRoundsMax = 3
@@ -62,14 +62,14 @@ const endingRoundsMax = 3
 export class ConsoleSessions {
   readonly #lifetime: ServiceLifetime
   readonly #deps: ConsoleSessionsDeps
-  readonly #table: SessionTable
+  readonly #map: SessionMap
   readonly #peers = new Map<NodeId, Peer>()
   #tableId: string | null = null
 
   constructor(deps: ConsoleSessionsDeps) {
     this.#deps = deps
     this.#lifetime = new ServiceLifetime(deps.clock, deps.failureSources)
-    this.#table = new SessionTable(deps.clock)
+    this.#map = new SessionMap(deps.clock)
   }
 
   /** Starts a session. The secret is for the client; no node keeps it. */
@@ -80,7 +80,7 @@ export class ConsoleSessions {
     const expiresAtMs = Math.min(nowMs + lifetimeMs, login.expiresAtMs ?? Number.POSITIVE_INFINITY)
     const secret = random.bytes(32).toString('base64url')
     const { principal, groups, displayName } = login
-    this.#table.merge([
+    this.#map.merge([
       { id: sessionIdOf(secret), principal, groups, displayName, keysHash, expiresAtMs, usedAtMs: nowMs },
     ])
     await this.#exchangeWith(this.#reachable())
@@ -93,29 +93,29 @@ export class ConsoleSessions {
    */
   async find(secret: string): Promise<Session | null | 'unknown'> {
     const id = sessionIdOf(secret)
-    const freshMs = this.#table.has(id) ? this.#deps.clock.monotonicMs() - staleMs : Number.POSITIVE_INFINITY
+    const freshMs = this.#map.has(id) ? this.#deps.clock.monotonicMs() - staleMs : Number.POSITIVE_INFINITY
     const isAnswered = await this.#exchangeWith(
       this.#reachable().filter(one => this.#peer(one).exchangedAtMs < freshMs),
     )
-    if (this.#table.has(id) || isAnswered) return this.#table.use(id)
+    if (this.#map.has(id) || isAnswered) return this.#map.use(id)
     return this.#others().length === 0 || this.#deps.storage.isCutOff ? null : 'unknown'
   }
 
   /** Like `find`, but by what this node knows now. */
   use(id: string): Session | null {
-    return this.#table.use(id)
+    return this.#map.use(id)
   }
 
   /** Ends the session. Returns false if there are other nodes, and none has confirmed that yet. */
   async end(session: Session): Promise<boolean> {
-    this.#table.end(session)
+    this.#map.end(session)
     return (await this.#exchangeWith(this.#reachable())) || this.#others().length === 0
   }
 
   /** The open sessions of all nodes. The nodes in `unreached` may have others. */
   async list(): Promise<{ readonly sessions: readonly OpenSession[]; readonly unreached: readonly NodeId[] }> {
     const unreached = await this.#exchangeWithAll()
-    return { sessions: this.#table.open(), unreached }
+    return { sessions: this.#map.open(), unreached }
   }
 
   /**
@@ -123,11 +123,11 @@ export class ConsoleSessions {
    * they know.
    */
   async endAllOf(principal: string): Promise<{ readonly ended: number; readonly unreached: readonly NodeId[] }> {
-    let ended = this.#table.endAllOf(principal)
+    let ended = this.#map.endAllOf(principal)
     for (let round = 1; ; round++) {
       const unreached = await this.#exchangeWithAll()
       // The exchange may have brought sessions that this node did not know.
-      const more = this.#table.endAllOf(principal)
+      const more = this.#map.endAllOf(principal)
       ended += more
       if (more === 0) return { ended, unreached }
       if (round === endingRoundsMax) return { ended, unreached: await this.#exchangeWithAll() }
@@ -142,8 +142,8 @@ export class ConsoleSessions {
     internalHandler(exchangeSessionsApi, ({ tableId, after, entries, withGroups }) => {
       // Drawn at first use, because a draw at startup would change what every simulator seed does.
       this.#tableId ??= this.#deps.random.bytes(12).toString('base64')
-      const changes = this.#table.changesAfter(tableId === this.#tableId ? after : 0, pageEntriesMax)
-      this.#table.merge([...entries, ...withGroups])
+      const changes = this.#map.changesAfter(tableId === this.#tableId ? after : 0, pageEntriesMax)
+      this.#map.merge([...entries, ...withGroups])
       this.#keepExchanging()
       return { errorCode: kafkaErrors.NONE, tableId: this.#tableId, ...changes, ...packed(changes.entries) }
     }),
@@ -194,7 +194,7 @@ export class ConsoleSessions {
   async #exchange(nodeId: NodeId, peer: Peer): Promise<boolean> {
     const beganMs = this.#deps.clock.monotonicMs()
     for (let page = 0; page < pagesMax && !this.#lifetime.isOver; page++) {
-      const { entries, through, hasMore } = this.#table.changesAfter(peer.sent, pageEntriesMax)
+      const { entries, through, hasMore } = this.#map.changesAfter(peer.sent, pageEntriesMax)
       const request = { tableId: peer.tableId, after: peer.received, ...packed(entries) }
       const response = await this.#deps.askNode(nodeId, exchangeSessionsApi, request, waitMs)
       if (response?.errorCode !== kafkaErrors.NONE) return false
@@ -202,7 +202,7 @@ export class ConsoleSessions {
       peer.tableId = response.tableId
       peer.sent = hasRestarted ? 0 : through
       peer.received = response.through
-      this.#table.merge([...response.entries, ...response.withGroups])
+      this.#map.merge([...response.entries, ...response.withGroups])
       if (hasRestarted || hasMore || response.hasMore) continue
       peer.exchangedAtMs = beganMs
       return true
@@ -225,15 +225,15 @@ export class ConsoleSessions {
 
   /** Brings restarted, new and reconnected nodes up to date, also while no browser is open. */
   #keepExchanging(): void {
-    if (this.#table.size === 0) return
+    if (this.#map.size === 0) return
     this.#lifetime.schedule(intervalMs, () => {
-      this.#table.trim()
+      this.#map.trim()
       this.#keepExchanging()
       this.#exchangeWith(this.#reachable()).then(
         () => this.#lifetime.noteRun('exchange of console sessions'),
         error => {
           // Without sessions no further exchange follows, whose success could end the report.
-          this.#lifetime.noteRun('exchange of console sessions', this.#table.size > 0 ? error : undefined)
+          this.#lifetime.noteRun('exchange of console sessions', this.#map.size > 0 ? error : undefined)
           this.#deps.onFault(error)
         },
       )

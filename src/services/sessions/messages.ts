@@ -1,4 +1,4 @@
-/** The internal request by which two nodes exchange the changes of their tables of console sessions. */
+/** The internal request by which two nodes exchange the changes of their maps of console sessions. */
 
 import type { SessionEntry } from '../../security/sessions.ts'
 import { nodeApi } from '../../wire/internal/peer-api.ts'
@@ -39,8 +39,8 @@ export function packed(given: readonly SessionEntry[]) {
 }
 
 /**
- * The sender has the changes of the receiver's table `tableId` up to the number `after`. A receiver that has restarted
- * has another table, and responds from its start.
+ * The sender has the changes of the receiver's map `tableId` up to the number `after`. A receiver that has restarted
+ * has another map, and responds from its start.
  */
 export const exchangeSessionsApi = nodeApi(
   20_126,

@@ -123,7 +123,8 @@ test('a running retention check deletes no records of a topic whose Iceberg tabl
   t.pass(1000)
   // The check has listed the topics, and then waits before it reaches this partition.
   const partition = t.partition() as Partition
-  const [reached, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const reached = Promise.withResolvers<void>()
+  const resumed = Promise.withResolvers<void>()
   const tick = partition.tick.bind(partition)
   partition.tick = heldFrom => {
     reached.resolve()

@@ -8,7 +8,7 @@ import { isFatal } from '../../base/faults.ts'
 import type { TopicId } from '../../base/ids.ts'
 import type { DueSegment, HeldTopic, Hold } from '../../engine/api/holds.ts'
 import { isLed } from '../../engine/api/led-partitions.ts'
-import type { ChangedTopics, PartitionStore, Storage } from '../../engine/api/storage.ts'
+import type { ChangedTopics, PartitionApi, Storage } from '../../engine/api/storage.ts'
 import { type Clock, deletionTimeMs } from '../../io/clock.ts'
 import type { ServiceLifetime } from '../../io/lifetime.ts'
 import type { ClusterNote } from '../../wire/internal/cluster-findings.ts'
@@ -30,7 +30,7 @@ interface KnownTable {
   reads: { readonly firstMs: number; readonly lastMs: number } | null
   isReading: boolean
   /** The oldest segment that is spared in each partition, and the version of the topic's configs that made it due. */
-  readonly spared: Map<PartitionStore, DueSegment & { readonly version: number }>
+  readonly spared: Map<PartitionApi, DueSegment & { readonly version: number }>
   /** When a hold last ran out. */
   ranOutMs: number
 }
@@ -46,7 +46,7 @@ export class TableHolds {
   readonly #lifetime: ServiceLifetime
   readonly #tables = new Map<TopicId, KnownTable>()
   /** The first partitions of the topics that this node has seen without the config. */
-  readonly #off = new WeakSet<PartitionStore>()
+  readonly #off = new WeakSet<PartitionApi>()
 
   constructor(deps: TableHoldsDeps, lifetime: ServiceLifetime) {
     const { storage } = deps
@@ -80,7 +80,7 @@ export class TableHolds {
     }
   }
 
-  #heldFrom(topic: HeldTopic, partition: PartitionStore, due: readonly DueSegment[]): number {
+  #heldFrom(topic: HeldTopic, partition: PartitionApi, due: readonly DueSegment[]): number {
     const holdMs = topic.settings.table?.holdMs ?? 0
     const table = this.#tables.get(topic.id)
     if (holdMs === 0) return never
@@ -167,7 +167,7 @@ export class TableHolds {
   }
 }
 
-const neededFrom = ({ progress }: KnownTable, partition: PartitionStore) =>
+const neededFrom = ({ progress }: KnownTable, partition: PartitionApi) =>
   resumeOffset(partition, progress?.positions[partition.index])
 
 /**

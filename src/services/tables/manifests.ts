@@ -208,7 +208,9 @@ function containerOf(schema: object) {
         return value
       }
       if (at === bytes.length) return []
-      const [length] = [next(long), next(long)]
+      const length = next(long)
+      // The block's size in bytes.
+      next(long)
       return Array.from({ length }, () => next(type))
     },
   }

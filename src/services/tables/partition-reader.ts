@@ -8,7 +8,7 @@ import { hiddenBy } from '../../broker/records/decode-records.ts'
 import type { ReadResult } from '../../broker/records/fetch-read.ts'
 import { leaderEpochsPerGeneration } from '../../chain/segment.ts'
 import { endOfFormerEpoch } from '../../engine/api/epoch-end.ts'
-import type { PartitionStore } from '../../engine/api/storage.ts'
+import type { PartitionApi } from '../../engine/api/storage.ts'
 import {
   type BatchHeader,
   batchHeaderBytes,
@@ -18,7 +18,7 @@ import {
 } from '../../wire/record-batch.ts'
 import type { Position } from './metadata.ts'
 
-export type PartitionEpochs = Pick<PartitionStore, 'index' | 'logStartOffset' | 'endOfEpoch' | 'epochOf'>
+export type PartitionEpochs = Pick<PartitionApi, 'index' | 'logStartOffset' | 'endOfEpoch' | 'epochOf'>
 
 export interface PartitionSource {
   readonly partition: PartitionEpochs

@@ -82,7 +82,8 @@ export class TableReports {
     const { metadata } = this.#deps.storage
     try {
       for (;;) {
-        const [record, bytes = 0] = [metadata.current?.tables.records.get(id), this.#sizes.get(id)]
+        const record = metadata.current?.tables.records.get(id)
+        const bytes = this.#sizes.get(id) ?? 0
         if (record === undefined || record.bytes === bytes) return
         const differenceMin = bytes === 0 ? 0 : Math.max(resize.bytesMin, record.bytes * resize.shareMin)
         if (Math.abs(bytes - record.bytes) < differenceMin) return
@@ -96,7 +97,8 @@ export class TableReports {
   /** A note names no topic, because it is shown without a check of the topics' ACLs. */
   #notes(): ClusterNote[] {
     const { storage, clock } = this.#deps
-    const [nowMs, statuses] = [clock.nowMs(), this.#tables.statuses()]
+    const nowMs = clock.nowMs()
+    const statuses = this.#tables.statuses()
     const notes: ClusterNote[] = []
     const writers = [...statuses, ...this.#tables.deletedStatuses()]
     const { length } = writers.filter(one => nowMs - (one.failingSinceMs ?? nowMs) > failingMsMax)

@@ -73,7 +73,10 @@ export class RowCopier {
         if (read.isRolledBack)
           lastError = `partition ${partition} was rolled back, so its records from offset ${start.offset} on were written again, in generation ${start.generation}; the first of them may have two rows`
         const gap = { partition, from: start.offset - missed, to: start.offset, atMs: clock.nowMs() }
-        if (missed > 0) [gaps, missedOffsets] = [[...gaps.slice(1 - gapsMax), gap], missedOffsets + missed]
+        if (missed > 0) {
+          gaps = [...gaps.slice(1 - gapsMax), gap]
+          missedOffsets = missedOffsets + missed
+        }
         const due = { ...read, batches: turns.due(read) }
         const { batches, ends, position, skips } = this.#choose(partition, due, this.#batchesMax - sent.batches)
         if (batches.length > 0 && !turn.isTaken) {

@@ -18,12 +18,14 @@ export async function sweep(files: TableFiles): Promise<void> {
   const { tables, folder } = files
   const { versions, storeTimeMs } = await listVersions(tables, folder)
   const isOld = ({ changedMs }: { readonly changedMs: number }, ageMs = keepMs) => storeTimeMs - changedMs > ageMs
-  const [first, newest] = [versions.findLast(one => isOld(one)), versions.at(-1)]
+  const first = versions.findLast(one => isOld(one))
+  const newest = versions.at(-1)
   const replaced = versions.filter(({ version }) => version < (first?.version ?? 0))
   // A sweep reads every manifest, so it waits until it has an hour's work.
   if (first === undefined || newest === undefined || !replaced.some(one => isOld(one, 2 * keepMs))) return
 
-  const [then, now] = [(await readVersion(tables, first)).metadata, (await readVersion(tables, newest)).metadata]
+  const then = (await readVersion(tables, first)).metadata
+  const now = (await readVersion(tables, newest)).metadata
   const [base, second] = then.snapshots
   const sequenceOf = (snapshot?: Snapshot) => snapshot?.['sequence-number'] ?? 0
   if (then['table-uuid'] !== now['table-uuid'] || sequenceOf(now.snapshots[0]) < sequenceOf(base))

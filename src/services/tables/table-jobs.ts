@@ -44,7 +44,8 @@ export function tableJobs(format: TableFormat, decompress: Decompress): TableJob
           plainBytes += recordBytes + (record.key?.length ?? 0) + (record.value?.length ?? 0)
           for (const { key, value } of record.headers) plainBytes += headerBytes + key.length + (value?.length ?? 0)
           if (record.problem !== undefined) continue
-          const [key, value] = [framedIn(record, 'key'), framedIn(record, 'value')]
+          const key = framedIn(record, 'key')
+          const value = framedIn(record, 'value')
           if (key !== null) named.add(key.schema)
           if (value !== null) named.add(value.schema)
         }
@@ -68,7 +69,8 @@ export function tableJobs(format: TableFormat, decompress: Decompress): TableJob
 function recordsOf(batch: Buffer, { partition, generation, from, skips }: BatchesJob, decompress: Decompress) {
   const header = readBatchHeader(batch)
   const unread = (problem: string): TableRecord[] => {
-    const [offset, timestampMs] = [Math.max(header.baseOffset, from), header.maxTimestamp]
+    const offset = Math.max(header.baseOffset, from)
+    const timestampMs = header.maxTimestamp
     return [{ partition, offset, generation, timestampMs, key: null, value: batch, headers: [], problem }]
   }
   const codec = codecOfBatch(header)

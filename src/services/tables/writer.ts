@@ -102,7 +102,8 @@ export class TableWriter {
 
   get status(): WriterStatus {
     const failure = this.#failure ?? this.#upkeepFailure ?? this.#subjectFailure
-    const [problem, failingSinceMs] = [failure?.why ?? null, failure?.sinceMs ?? null]
+    const problem = failure?.why ?? null
+    const failingSinceMs = failure?.sinceMs ?? null
     const misfits = this.#misfits.frequent(this.#deps.clock.monotonicMs())
     return { table: this.#table, lag: this.#lag, caughtUpMs: this.#caughtUpMs, problem, failingSinceMs, misfits }
   }
@@ -130,7 +131,8 @@ export class TableWriter {
   async #run(): Promise<void> {
     const { clock } = this.#deps
     for (let failures = 0; !this.#lifetime.isOver; ) {
-      const [beganMs, flush] = [clock.monotonicMs(), this.#flush]
+      const beganMs = clock.monotonicMs()
+      const flush = this.#flush
       const version = this.#table?.version
       this.#flush = null
       try {
@@ -186,7 +188,8 @@ export class TableWriter {
   async #copy({ metadata }: StoredTable, sources: readonly PartitionSource[], turns: PartitionTurns) {
     const { clock } = this.#deps
     if (this.#lifetime.isOver) throw closed()
-    const [columns, before] = [columnsOf(metadata), progressOf(metadata)]
+    const columns = columnsOf(metadata)
+    const before = progressOf(metadata)
     const plain = await this.#plainSchema()
     // A table that has read times in a zone goes on in it, so that a column keeps one meaning.
     const timeZone = this.#deps.settings().timeZone || before.assumedZone

@@ -1,6 +1,6 @@
 /** The requests of `tidelog tenant`. */
 
-import { tenantLimits } from '../../cluster/state/record-tables.ts'
+import { tenantLimits } from '../../cluster/state/record-schemas.ts'
 import { toolApi } from '../../wire/internal/peer-api.ts'
 import { array, bool, int16, int32, int64, nullableString, string, struct } from '../../wire/messages/schema.ts'
 

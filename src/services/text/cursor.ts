@@ -93,8 +93,8 @@ export class TopicCursor {
     for (let i = 0; i < count; i++) {
       const index = (this.#turn + i) % count
       const partition = this.#partitions[index] as PartitionCursor
-      const store = topic.partitions[index]
-      const head = store === undefined ? 'nothing' : await partition.head(topic, store)
+      const log = topic.partitions[index]
+      const head = log === undefined ? 'nothing' : await partition.head(topic, log)
       if (this.#isOver) return { is: 'refused', refusal: movedOn }
       if (head === 'nothing') continue
       if ('error' in head) {
@@ -138,12 +138,12 @@ export class TopicCursor {
    * Syncs with the group's committed offsets, which another client may have changed, and adds cursors for new
    * partitions.
    */
-  async #check({ name, partitions: stores }: Topic): Promise<Refused | null> {
+  async #check({ name, partitions: logs }: Topic): Promise<Refused | null> {
     const { gateway, groupId } = this.#deps
     const onRefused = () => {
       this.#mayHaveMembers = !isInternalGroup(groupId)
     }
-    while (this.#partitions.length < stores.length) {
+    while (this.#partitions.length < logs.length) {
       const index = this.#partitions.length
       const heritage = this.#begun?.find(({ partition }) => partition === index)
       this.#partitions.push(new PartitionCursor(this.#deps, index, onRefused, heritage))
@@ -152,9 +152,9 @@ export class TopicCursor {
     const done = await gateway.committed(groupId, name)
     if (this.#isOver) return movedOn
     for (const [index, partition] of this.#partitions.entries()) {
-      const store = stores[index]
-      if (done.error !== 'NONE' || store === undefined) partition.abandonCheck()
-      else partition.endCheck(done.offsets[index] ?? null, store)
+      const log = logs[index]
+      if (done.error !== 'NONE' || log === undefined) partition.abandonCheck()
+      else partition.endCheck(done.offsets[index] ?? null, log)
     }
     return done.error === 'NONE' ? null : done
   }

@@ -5,7 +5,7 @@
 import { isUtf8 } from 'node:buffer'
 import type { Offset } from '../../base/ids.ts'
 import type { Done, Refused } from '../../engine/api/refusals.ts'
-import type { PartitionStore, Storage, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Storage, Topic } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
 import type { Gateway } from '../gateway/gateway.ts'
@@ -75,7 +75,7 @@ export class PositionReader {
   }
 
   /** Returns the partition's offset range, and segment numbers that are at least as new as its high watermark. */
-  async #marks(gateway: Gateway, storage: Storage, topic: Topic, partition: PartitionStore, asked: Fetch) {
+  async #marks(gateway: Gateway, storage: Storage, topic: Topic, partition: PartitionApi, asked: Fetch) {
     const { index } = partition
     const withNumbers = (logStartOffset: Offset, highWatermark: number) => ({
       numbering: numbersOf(storage, topic, index),

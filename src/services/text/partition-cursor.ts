@@ -16,7 +16,7 @@ import { advance, type Offset, type TopicId } from '../../base/ids.ts'
 import { invariant } from '../../base/invariant.ts'
 import { isInternalGroup } from '../../coordinator/groups/model/internal-groups.ts'
 import type { Refused } from '../../engine/api/refusals.ts'
-import type { PartitionStore, Topic } from '../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
 import { within } from '../../io/waits.ts'
 import type { KafkaRecord } from '../../wire/records.ts'
@@ -167,7 +167,7 @@ export class PartitionCursor implements AheadHolder {
     this.#isChecking = true
   }
 
-  endCheck(found: Offset | null, { logStartOffset }: PartitionStore): void {
+  endCheck(found: Offset | null, { logStartOffset }: PartitionApi): void {
     if (!this.#isPlaced || !this.#ours.has(found)) this.#place(found, logStartOffset)
     this.abandonCheck()
     if (found !== null) this.#renewIfDue()
@@ -218,9 +218,9 @@ export class PartitionCursor implements AheadHolder {
   // Reading from the log.
 
   /** Returns the next entry without consuming it. */
-  async head(of: Topic, store: PartitionStore): Promise<Head> {
+  async head(of: Topic, log: PartitionApi): Promise<Head> {
     for (let check = 0; check < checksMax; check++) {
-      const here = this.#deps.gateway.marksHere(of, store)
+      const here = this.#deps.gateway.marksHere(of, log)
       const marks = here ?? this.#marksRead
       const known = marks === null ? null : this.#knownHead(marks)
       // Only the leader can be sure that there are no more records. On any other node, read again.
@@ -234,7 +234,7 @@ export class PartitionCursor implements AheadHolder {
       invariant(this.#position === from, 'one at a time looks ahead')
       // The log's offset range moved during the read. Refresh it and try again.
       if (read.error === 'OFFSET_OUT_OF_RANGE') {
-        const ends = here === null ? await this.#deps.gateway.marks(of, store) : null
+        const ends = here === null ? await this.#deps.gateway.marks(of, log) : null
         if (ends !== null && 'message' in ends) return ends
         this.#marksRead = ends
         continue

@@ -440,7 +440,9 @@ describe('the cursor (read position) of the GET command', () => {
     await using one = await rig(new MemoryDisk())
     await one.say('REGISTER t')
     for (const value of 'abcd') await one.say(`PUT t ${value}`)
-    const [a, b, c] = [await one.ask('GET t'), await one.ask('GET t'), await one.ask('GET t')]
+    const a = await one.ask('GET t')
+    const b = await one.ask('GET t')
+    const c = await one.ask('GET t')
     assert.deepEqual([a.text, b.text, c.text], ['OK a', 'OK b', 'OK c'])
     c.settled?.(true)
     b.settled?.(false)
@@ -523,7 +525,8 @@ describe('the cursor (read position) of the GET command', () => {
   it('reads nothing from a recreated topic if the old topic is deleted during a GET', async () => {
     await using one = await rig(new MemoryDisk())
     for (const command of ['REGISTER t', 'PUT t old']) await one.say(command)
-    const [asked, hang] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    const asked = Promise.withResolvers<void>()
+    const hang = Promise.withResolvers<void>()
     const late = changed(one, gateway => ({
       committed: async (...ask) => {
         const done = await gateway.committed(...ask)

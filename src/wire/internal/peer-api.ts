@@ -6,7 +6,7 @@
 import type { NodeId } from '../../base/ids.ts'
 import type { Api } from '../api-keys.ts'
 import { type KafkaErrorName, kafkaErrors } from '../kafka-errors.ts'
-import { type Body, type Draft, type MessageOf, message, type Table } from '../messages/schema.ts'
+import { type Body, type Draft, type Fields, type MessageOf, message } from '../messages/schema.ts'
 
 /** Declares a request that only nodes may send. `test/internal-requests.json` lists the keys that are taken. */
 export const nodeApi = declaring('nodes')
@@ -14,7 +14,7 @@ export const nodeApi = declaring('nodes')
 export const toolApi = declaring('tools')
 
 function declaring(senders: 'nodes' | 'tools') {
-  return <const Request extends Table, const Response extends Table>(
+  return <const Request extends Fields, const Response extends Fields>(
     key: number,
     name: string,
     request: Request,

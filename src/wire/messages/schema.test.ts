@@ -1,4 +1,4 @@
-/** What a table means: versions, defaults, null, tags, and the types that follow from it. */
+/** What a schema means: versions, defaults, null, tags, and the types that follow from it. */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { InvariantViolation } from '../../base/invariant.ts'
@@ -185,7 +185,7 @@ test('the codec throws InvariantViolation for an unsupported version or an inval
   assert.throws(() => struct({ 'not an identifier': int8 }), InvariantViolation)
 })
 
-// Held by the compiler: what a table says is what its types say.
+// Held by the compiler: what a schema says is what its types say.
 type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false
 const bodyType: Same<
   Body<typeof example>,
@@ -203,7 +203,7 @@ const bodyType: Same<
 const draftNeedsOnly: Draft<typeof example> = { id: 1, name: null }
 // @ts-expect-error a field without a default cannot be left out
 const draftLacksName: Draft<typeof example> = { id: 1 }
-// @ts-expect-error null where the table never allows it
+// @ts-expect-error null where the schema never allows it
 const draftNull: Draft<typeof example> = { id: null, name: '' }
 
 test("TypeScript types follow from a message's schema (checked by the compiler)", () => {

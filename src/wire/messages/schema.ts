@@ -1,6 +1,6 @@
 /**
- * Defines Kafka's message schemas as data. A schema is a table of fields with version ranges. The TypeScript type of
- * the message's body is derived from it, and so are the reader and the writer (`wire/compile.ts`). Only these tables
+ * Defines Kafka's message schemas as data. A schema is a list of fields with version ranges. The TypeScript type of
+ * the message's body is derived from it, and so are the reader and the writer (`wire/compile.ts`). Only these schemas
  * (`messages/*.ts`) know which version has which field.
  *
  *     body: {
@@ -10,7 +10,7 @@
  *       clusterId: tagged(0, 12, nullableString, null),  // a tagged field with tag 0, from version 12 on
  *     }
  *
- * Field names are Kafka's own, so that Kafka's documentation applies. Two types are derived from a table. `Body` is
+ * Field names are Kafka's own, so that Kafka's documentation applies. Two types are derived from a schema. `Body` is
  * what a reader returns: it has every field, and absent ones have their default. `Draft` is what a writer takes: a
  * field with an explicit default may be omitted.
  */
@@ -80,17 +80,17 @@ export interface FieldSpec<Read, Written, Omissible extends boolean> extends Car
 }
 
 type Entry = (TypeNode & Carries<unknown, unknown>) | FieldSpec<unknown, unknown, boolean>
-export type Table = { readonly [name: string]: Entry }
+export type Fields = { readonly [name: string]: Entry }
 
 type ReadOf<E> = E extends { readonly [readAs]?: infer Read } ? Read : never
 type WrittenOf<E> = E extends { readonly [writtenAs]?: infer Written } ? Written : never
-type OmissibleKeys<T extends Table> = {
+type OmissibleKeys<T extends Fields> = {
   [K in keyof T]: T[K] extends FieldSpec<unknown, unknown, true> ? K : never
 }[keyof T]
 type Flat<T> = { [K in keyof T]: T[K] }
 
-type TableRead<T extends Table> = Flat<{ readonly [K in keyof T]: ReadOf<T[K]> }>
-type TableWritten<T extends Table> = Flat<
+type FieldsRead<T extends Fields> = Flat<{ readonly [K in keyof T]: ReadOf<T[K]> }>
+type FieldsWritten<T extends Fields> = Flat<
   { readonly [K in Exclude<keyof T, OmissibleKeys<T>>]: WrittenOf<T[K]> } & {
     readonly [K in OmissibleKeys<T>]?: WrittenOf<T[K]> | undefined
   }
@@ -148,8 +148,8 @@ export function nullableArray<Read, Written>(
   return { kind: 'array', element, nullableSince: 0 }
 }
 
-export function struct<const T extends Table>(table: T): Type<TableRead<T>, TableWritten<T>> {
-  return structNode(table)
+export function struct<const T extends Fields>(fields: T): Type<FieldsRead<T>, FieldsWritten<T>> {
+  return structNode(fields)
 }
 
 /** Allows null from `version` on. In earlier versions, null is a protocol error. */
@@ -210,9 +210,9 @@ export function essential<R, W, O extends boolean>(field: FieldSpec<R, W, O>): F
   return { kind: 'field', row: { ...field.row, essential: true } }
 }
 
-export type MessageOf<T extends Table> = Message<TableRead<T>, TableWritten<T>>
+export type MessageOf<T extends Fields> = Message<FieldsRead<T>, FieldsWritten<T>>
 
-export function message<const T extends Table>(definition: {
+export function message<const T extends Fields>(definition: {
   readonly name: string
   readonly apiKey: number
   readonly versions: readonly [number, number]
@@ -261,11 +261,11 @@ export function zeroOf(type: TypeNode): unknown {
 const noBytes = Buffer.alloc(0)
 const noElements: readonly never[] = Object.freeze([])
 
-function structNode(table: Table): StructNode {
+function structNode(fields: Fields): StructNode {
   return {
     kind: 'struct',
     nullableSince: never,
-    fields: Object.entries(table).map(([name, entry]) => {
+    fields: Object.entries(fields).map(([name, entry]) => {
       invariant(fieldName.test(name), 'a field name is an identifier, as it becomes part of generated code')
       return { name, ...(entry.kind === 'field' ? entry.row : spec(entry, 0, never, undefined).row) }
     }),

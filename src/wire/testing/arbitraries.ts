@@ -1,4 +1,4 @@
-/** For tests: values of any message in any version, made from the message's own table. */
+/** For tests: values of any message in any version, made from the message's own schema. */
 
 import type { TopicId } from '../../base/ids.ts'
 import { type Rope, ropeFrom } from '../../base/rope.ts'

@@ -29,7 +29,9 @@ export class Pod {
 
   constructor(api: Api, pod: Resource, subnet: Subnet, number: number) {
     const { name, namespace } = pod.metadata
-    const [net, address, namesDir] = [`pod${number}`, subnet.address(number), resolve('pods', String(number))]
+    const net = `pod${number}`
+    const address = subnet.address(number)
+    const namesDir = resolve('pods', String(number))
     this.fullName = `${namespace}/${name}`
     this.#api = (path, ...rest) => api(`/api/v1/namespaces/${namespace}/${path}`, ...rest)
     this.#pod = pod
@@ -95,7 +97,9 @@ export class Pod {
     const sandbox = this.#start(container)
     this.#sandbox = sandbox
     sandbox.child.stderr?.on('data', text => appendFileSync(`logs/${this.#host.name}@${this.#host.address}`, text))
-    let [isStarted, isReady, failures] = [false, false, 0]
+    let isStarted = false
+    let isReady = false
+    let failures = 0
     while (sandbox.isRunning && container === this.#pod.spec.containers[0]) {
       isStarted ||= await this.#passes(container, container.startupProbe)
       failures = isStarted && (await this.#passes(container, container.readinessProbe)) ? 0 : failures + 1

@@ -116,10 +116,8 @@ export class Kubernetes {
       `the service ${service} has no port ${port}`,
     )
     const { host } = this.#pod(1)
-    const [local, tunnel] = [
-      { host: '127.0.0.1', port },
-      { host: host.address, port: port + 20_000 },
-    ]
+    const local = { host: '127.0.0.1', port }
+    const tunnel = { host: host.address, port: port + 20_000 }
     await new Agent(host).call('forward', tunnel, local)
     await new Agent(from).call('forward', local, tunnel)
   }

@@ -115,7 +115,8 @@ export class SystemdService {
 
   #confinement(): Confinement {
     const { directive, valuesOf } = this.#unit
-    const [state, cache] = [`/var/lib/${directive('StateDirectory')}`, `/var/cache/${directive('CacheDirectory')}`]
+    const state = `/var/lib/${directive('StateDirectory')}`
+    const cache = `/var/cache/${directive('CacheDirectory')}`
     const file = directive('EnvironmentFile').replace(/^-?\/etc\/tidelog/, this.folders.etc)
     return {
       uid: 999,

@@ -6,7 +6,7 @@ import { readInOrder, wantedFrom } from '../../../../src/broker/records/fetch-re
 import type { Segment } from '../../../../src/chain/segment.ts'
 import { compactionSettings } from '../../../../src/config/compaction-settings.ts'
 import { tieringSettings } from '../../../../src/config/tiering-settings.ts'
-import type { PartitionStore } from '../../../../src/engine/api/storage.ts'
+import type { PartitionApi } from '../../../../src/engine/api/storage.ts'
 import type { SimulatedBucket } from '../../../../src/io/testing/object-store.ts'
 import { endOf } from '../../../../src/log/segments/scan.ts'
 import { parsePartitionKey } from '../../../../src/objects/keys.ts'
@@ -43,8 +43,8 @@ export class Cluster implements Disposable {
     return this.run.engines.find(engine => engine.topicByName('t')?.partitions[0]?.isReady)
   }
 
-  get partition(): PartitionStore {
-    return this.#engine?.topicByName('t')?.partitions[0] as PartitionStore
+  get partition(): PartitionApi {
+    return this.#engine?.topicByName('t')?.partitions[0] as PartitionApi
   }
 
   get sealed(): Segment[] {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import type { NodeId, Offset } from '../../../../src/base/ids.ts'
 import { flattenRope } from '../../../../src/base/rope.ts'
+import type { DisklessJournal } from '../../../../src/cluster/diskless-journals.ts'
 import { loadIdentity, type NodeIdentity } from '../../../../src/cluster/identity.ts'
-import type { Journal } from '../../../../src/cluster/journals.ts'
 import type { ReadOutcome } from '../../../../src/engine/api/storage.ts'
 import type { Engine } from '../../../../src/engine/engine.ts'
 import { MemoryDisk } from '../../../../src/io/testing/disk.ts'
@@ -12,7 +12,7 @@ import { restoreDisk } from '../../../../src/restore/from-store/restoring.ts'
 import type { DisklessFixture } from '../fixture.ts'
 
 export const journalOf = ({ run }: DisklessFixture) =>
-  [...(run.metadata?.journals.records.values() ?? [])][0] as Journal
+  [...(run.metadata?.journals.records.values() ?? [])][0] as DisklessJournal
 
 export const engineOf = ({ run }: DisklessFixture, nodeId: number) => run.machine(nodeId).incarnation?.engine as Engine
 

@@ -33,7 +33,8 @@ test('the total number of partitions in all share sessions is limited', () => {
 
 test('a share session ends when the connection of its latest fetch closes, not when an earlier one does', () => {
   const { sessions, ended } = scene()
-  const [one, other] = [new AbortController(), new AbortController()]
+  const one = new AbortController()
+  const other = new AbortController()
   const first = sessions.open(ada, adding(one)) as ShareSession
   sessions.open(bob, adding(one))
   assert.equal(getEventListeners(one.signal, 'abort').length, 1)

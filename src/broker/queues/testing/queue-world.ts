@@ -117,11 +117,11 @@ export class QueueWorld implements AsyncDisposable {
 
   /** Of the first partition. Node 1 must be the coordinator. */
   async reset(start: number): Promise<void> {
-    const { queueStore } = this.broker()
+    const { queueStorage } = this.broker()
     const resets = [{ topicId: this.partition().topicId, partition: 0, start: start as Offset }]
-    const outcome = await this.until(queueStore.local.reset(groupId, true, () => resets))
+    const outcome = await this.until(queueStorage.local.reset(groupId, true, () => resets))
     assert.ok('fenced' in outcome)
-    await queueStore.tellLeaders(groupId, outcome.fenced)
+    await queueStorage.tellLeaders(groupId, outcome.fenced)
   }
 
   async counts(index = 0, node = 1): Promise<QueueCounts> {

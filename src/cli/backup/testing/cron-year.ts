@@ -208,7 +208,8 @@ class Year {
       const since = period.slice(lastGood === undefined ? 0 : period.indexOf(lastGood), -1)
       const damageOf = (backup: Known) => [...(before.get(backup) ?? [])]
       for (const entry of after.get(made) ?? []) {
-        const [nodeId, path] = [Number(entry[0]), entry.slice(2)]
+        const nodeId = Number(entry[0])
+        const path = entry.slice(2)
         const hasGoodPart = (backup: Known) =>
           backup.files.has(nodeId) && !damageOf(backup).some(one => one.startsWith(`${nodeId} `))
         assertStays(since.findLast(hasGoodPart), `the newest sound part of node ${nodeId}`)

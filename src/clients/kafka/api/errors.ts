@@ -51,7 +51,8 @@ export class ProduceError extends KafkaError {
 
 function summaryOf(outcomes: readonly Outcome[]): string {
   const count = (status: Outcome['status']) => outcomes.filter(outcome => outcome.status === status).length
-  const [stored, unknown] = [count('stored'), count('unknown')]
+  const stored = count('stored')
+  const unknown = count('unknown')
   if (outcomes.length === 1) return unknown === 0 ? 'The record is not stored.' : 'The record may be stored.'
   if (stored + unknown === 0) return 'No record of this call is stored.'
   return `Of ${outcomes.length} records, ${stored} are stored and ${unknown} more may be; see outcomes.`

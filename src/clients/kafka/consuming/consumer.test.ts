@@ -63,7 +63,9 @@ describe('stop', () => {
     'in a handler, or through the signal, starts no further handler',
     rigged(one, async rig => {
       await append(rig, range(0, 100))
-      const [topic, controller, seen] = [rig.connect().topic('t'), new AbortController(), [] as unknown[]]
+      const topic = rig.connect().topic('t')
+      const controller = new AbortController()
+      const seen = [] as unknown[]
       const first: Consumer = topic.consume(({ value }) => void (seen.push(value) === 3 && first.stop()), {
         group: 'g',
       })
@@ -227,13 +229,19 @@ describe('ACLs', () => {
   const set = { 'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer' }
   const { TOPIC, GROUP } = resourceTypes
   const rule = (resourceType: number, resourceName: string, operation: number = operations.READ) => ({
-    ...{ resourceType, resourceName, operation, patternType: patternTypes.LITERAL },
-    ...{ principal: 'User:ANONYMOUS', host: '*', permission: permissions.ALLOW },
+    resourceType,
+    resourceName,
+    operation,
+    patternType: patternTypes.LITERAL,
+    principal: 'User:ANONYMOUS',
+    host: '*',
+    permission: permissions.ALLOW,
   })
   type Rule = ReturnType<typeof rule>
   const change = (rig: Rig, additions: Rule[], removals: Rule[] = []) =>
     rig.cluster.shared.security.change({ do: 'changeAcls', additions, removals })
-  const [readTopic, readGroup] = [rule(TOPIC, 't'), rule(GROUP, 'g')]
+  const readTopic = rule(TOPIC, 't')
+  const readGroup = rule(GROUP, 'g')
   const withAcls = (rules: Rule[], test: (rig: Rig) => Promise<void>) =>
     rigged({ set }, async rig => {
       for (const name of ['t', 'dead']) await rig.cluster.shared.add(name)
@@ -299,8 +307,10 @@ it(
   rigged({ topics: { t: 1, u: 1 } }, async rig => {
     await append(rig, [1])
     await append(rig, [2, 3], { topic: 'u' })
-    const [kafka, seen] = [rig.connect(), [] as unknown[]]
-    const [t, u] = [kafka.topic<number>('t'), kafka.topic('u', { codec: 'string' })]
+    const kafka = rig.connect()
+    const seen = [] as unknown[]
+    const t = kafka.topic<number>('t')
+    const u = kafka.topic('u', { codec: 'string' })
     const consumer = kafka.consume(
       [t, u],
       record => seen.push([record.topic, t.owns(record) ? record.value?.toFixed(1) : record.value]),

@@ -80,7 +80,10 @@ export class GroupConsumer implements Consumer {
     )
     this.#member = new (settings.protocol === 'classic' ? ClassicMember : HeartbeatMember)({
       ...settings,
-      ...{ cluster, reporter, coordinator: this.#coordinator, subscription },
+      cluster,
+      reporter,
+      coordinator: this.#coordinator,
+      subscription,
       // The handlers and `onRevoked` each get the grace time. A heartbeat may bring the news late.
       rebalanceTimeoutMs: 2 * graceMs + lastCommitMs + sessionTimeoutMs,
       onFatal: error => this.#fail(error),

@@ -70,6 +70,9 @@ export function consumeSettingsOf(
     protocol,
     transactional,
     signal: checkSignal(options.signal),
-    ...{ backoff, onAssigned, onRevoked, onError },
+    backoff,
+    onAssigned,
+    onRevoked,
+    onError,
   }
 }

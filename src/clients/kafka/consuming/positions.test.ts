@@ -336,7 +336,8 @@ describe('a log that changes', () => {
       await rig.sleep(10_000)
       assert.deepEqual(codes(), ['NOT_FOUND'])
       await rig.createTopic('t', 2)
-      const [values, createdMs] = [await fill(rig, 2, 2), rig.nowMs]
+      const values = await fill(rig, 2, 2)
+      const createdMs = rig.nowMs
       await has(4)
       assert.deepEqual(sorted(handled), values)
       assert.ok(rig.nowMs - createdMs < 2000)

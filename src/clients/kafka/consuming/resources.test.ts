@@ -50,7 +50,8 @@ it(
     rig.network.on(apis.fetch, ({ body, forward }) => forward({ ...body, maxWaitMs: 25_000 }))
     const { errors, has } = member(rig)
     await rig.sleep(8 * hourMs)
-    const [dialed, before] = [rig.network.dialed.length, await heapOf(rig)]
+    const dialed = rig.network.dialed.length
+    const before = await heapOf(rig)
     await rig.sleep(16 * hourMs)
     assert.deepEqual([rig.network.sent(apis.joinGroup), rig.network.dialed.length, errors], [[], dialed, []])
     const grown = (await heapOf(rig)) - before
@@ -65,7 +66,8 @@ it(
   'an open client keeps nothing of 1,000 consumers that have stopped',
   rigged(one, async rig => {
     rig.network.latencyMs = 0
-    const [topic, { signal }] = [rig.connect().topic('t'), new AbortController()]
+    const topic = rig.connect().topic('t')
+    const { signal } = new AbortController()
     await append(rig, [0])
     const run = async () => {
       const { promise, resolve } = Promise.withResolvers()
@@ -94,13 +96,11 @@ it(
       )
       for (const { length } of answered.values()) fetchedBytes += length
       const partitions = body.topics[0]!.partitions.map(({ partition }) => ({
-        ...{
-          partitionIndex: partition,
-          errorCode: 0,
-          highWatermark: 1e9,
-          lastStableOffset: 1e9,
-          abortedTransactions: null,
-        },
+        partitionIndex: partition,
+        errorCode: 0,
+        highWatermark: 1e9,
+        lastStableOffset: 1e9,
+        abortedTransactions: null,
         records: ropeOf(answered.get(partition) ?? Buffer.alloc(0)),
       }))
       return { errorCode: 0, responses: [{ ...body.topics[0], partitions }] }

@@ -51,10 +51,8 @@ describe('a record', () => {
     "keeps an empty value apart from a tombstone with the codecs 'string' and 'bytes'",
     rigged(one, async rig => {
       const kafka = rig.connect()
-      const [text, bytes] = [
-        kafka.topic('t', { codec: 'string', keyCodec: 'json' }),
-        kafka.topic('t', { codec: 'bytes', keyCodec: 'bytes' }),
-      ]
+      const text = kafka.topic('t', { codec: 'string', keyCodec: 'json' })
+      const bytes = kafka.topic('t', { codec: 'bytes', keyCodec: 'bytes' })
       await text.produce([
         { key: { id: 1 }, value: '' },
         { key: 0, value: null },

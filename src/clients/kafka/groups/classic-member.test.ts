@@ -273,7 +273,8 @@ describe('static members', () => {
         await fill(rig, 2, 1)
         await shares(rig, [a, b], 1, 1)
         await rig.sleep(1000)
-        const [generation, partition] = [generationOf(rig), Number(instanceId === 'b')]
+        const generation = generationOf(rig)
+        const partition = Number(instanceId === 'b')
         await [a, b][partition]?.kafka.close()
         await append(rig, [7], { partition })
         await rig.sleep(10_000)

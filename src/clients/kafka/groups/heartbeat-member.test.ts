@@ -282,8 +282,10 @@ describe('membership with KIP-848', () => {
   }
 
   const short = {
-    ...{ 'group.consumer.min.session.timeout.ms': '1', 'group.consumer.session.timeout.ms': '8000' },
-    ...{ 'group.consumer.min.heartbeat.interval.ms': '1', 'group.consumer.heartbeat.interval.ms': '1000' },
+    'group.consumer.min.session.timeout.ms': '1',
+    'group.consumer.session.timeout.ms': '8000',
+    'group.consumer.min.heartbeat.interval.ms': '1',
+    'group.consumer.heartbeat.interval.ms': '1000',
   }
   for (const [session, set] of [
     ['the default', {}],
@@ -356,7 +358,8 @@ describe('membership with KIP-848', () => {
       const members = [0, 1].map(() => start(rig, {}, () => rig.sleep(200)))
       await shares(rig, members, 1, 1)
       const revocations = () => members.flatMap(({ revoked }) => revoked).length
-      const [before, values] = [revocations(), await fill(rig, 2, 100)]
+      const before = revocations()
+      const values = await fill(rig, 2, 100)
       for (const node of [1, 2, 3]) {
         rig.cluster.down(node)
         rig.network.refusing.add(node)
@@ -373,11 +376,13 @@ describe('membership with KIP-848', () => {
   it(
     'a static member restarts in its partition, and the other member notices nothing',
     rigged(two, async rig => {
-      const [a, b] = [start(rig, { instanceId: 'a' }), start(rig, { instanceId: 'b' })]
+      const a = start(rig, { instanceId: 'a' })
+      const b = start(rig, { instanceId: 'b' })
       await shares(rig, [a, b], 1, 1)
       await fill(rig, 2, 1)
       await b.has(1)
-      const [revocations, partition] = [a.revoked.length, b.consumer.status.partitions[0]!.partition]
+      const revocations = a.revoked.length
+      const partition = b.consumer.status.partitions[0]!.partition
       await b.kafka.close()
       await append(rig, [7], { partition })
       await rig.sleep(2 * intervalMs)

@@ -153,11 +153,18 @@ export class HeartbeatMember implements GroupMember {
   async #beatOnce(): Promise<void> {
     const { coordinator, cluster, subscription, instanceId, assignor, rebalanceTimeoutMs } = this.#deps
     const { topics } = subscription
-    const [membership, sentMs] = [this.#memberships, cluster.host.clock.monotonicMs()]
+    const membership = this.#memberships
+    const sentMs = cluster.host.clock.monotonicMs()
     this.#isDue = false
     const response = await coordinator.request(requests.consumerGroupHeartbeat, {
-      ...{ groupId: coordinator.key, memberId: this.#self.memberId, memberEpoch: this.#self.generationId, instanceId },
-      ...{ rebalanceTimeoutMs, subscribedTopicNames: topics, serverAssignor: assignor, topicPartitions: this.#owned },
+      groupId: coordinator.key,
+      memberId: this.#self.memberId,
+      memberEpoch: this.#self.generationId,
+      instanceId,
+      rebalanceTimeoutMs,
+      subscribedTopicNames: topics,
+      serverAssignor: assignor,
+      topicPartitions: this.#owned,
       rackId: cluster.settings.rack,
     })
     if (membership !== this.#memberships || this.#left.signal.aborted) return

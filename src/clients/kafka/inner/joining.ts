@@ -34,8 +34,16 @@ export function toolMember(
   const coordinator = new Coordinator(cluster, 'group', group, sessionTimeoutMs / 2)
   const subscription = new Subscription(cluster, [topic])
   const member = new ClassicMember({
-    ...{ cluster, coordinator, reporter, subscription, onFatal, instanceId: null },
-    ...{ assignor: 'range', transactional: false, sessionTimeoutMs, rebalanceTimeoutMs: 2 * sessionTimeoutMs },
+    cluster,
+    coordinator,
+    reporter,
+    subscription,
+    onFatal,
+    instanceId: null,
+    assignor: 'range',
+    transactional: false,
+    sessionTimeoutMs,
+    rebalanceTimeoutMs: 2 * sessionTimeoutMs,
   })
   return {
     join: signal => member.join(signal),

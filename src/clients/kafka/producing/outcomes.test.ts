@@ -89,7 +89,8 @@ describe('a batch whose attempt has no certain outcome', () => {
     rigged(one, async rig => {
       const topic = rig.connect().topic('t')
       const stop = rig.network.on(apis.produce, losingResponse)
-      const [hasty, patient] = [topic.produce({ value: 1 }, { timeoutMs: 500 }), topic.produce({ value: 2 })]
+      const hasty = topic.produce({ value: 1 }, { timeoutMs: 500 })
+      const patient = topic.produce({ value: 2 })
       assert.equal(await endOf(hasty), 'TIMED_OUT: unknown')
       stop()
       assert.equal((await patient).offset, 1)

@@ -102,7 +102,8 @@ describe('a lone call of produce', () => {
     rigged(one, async rig => {
       const topic = rig.connect().topic('t')
       await topic.produce({ value: 0 })
-      const [beganMs, requests] = [rig.nowMs, rig.network.requests.length]
+      const beganMs = rig.nowMs
+      const requests = rig.network.requests.length
       for (const value of range(50)) await topic.produce({ value })
       assert.equal(rig.nowMs - beganMs, 50 * 2 * rig.network.latencyMs)
       assert.equal(rig.network.requests.length - requests, 50)

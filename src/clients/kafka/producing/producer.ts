@@ -351,7 +351,8 @@ export class Producer {
     if (isNew) this.#ids.discard()
     for (const [partition, queue] of topic.queues) {
       if (isNew) queue.voidIdentity()
-      const [before, now] = [former?.leaders[partition], result.leaders[partition]]
+      const before = former?.leaders[partition]
+      const now = result.leaders[partition]
       if (now != null && before?.broker.key !== now.broker.key) queue.failures.retryAtMs = 0
     }
     // After a reset of an embedded broker, a topic comes back with its former id.

@@ -478,7 +478,8 @@ export class Fetcher {
     topic.failures.reset()
     for (const cursor of this.#cursors) {
       if (cursor.topic !== name || former === null) continue
-      const [before, now] = [former.leaders[cursor.partition], result.leaders[cursor.partition]]
+      const before = former.leaders[cursor.partition]
+      const now = result.leaders[cursor.partition]
       if (now != null && before?.epoch !== now.epoch) cursor.failures.retryAtMs = 0
       if (!isNewTopic(former, result) || cursor.start !== null) continue
       cursor.version++

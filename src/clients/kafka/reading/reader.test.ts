@@ -24,7 +24,8 @@ const one = { topics: { t: 1 } }
 
 /** Reads for ever in the background. `ended` resolves with the loop's error, if it has one. */
 function follow(rig: Rig, options: ReadOptions = {}) {
-  const [kafka, values] = [rig.connect(), [] as unknown[]]
+  const kafka = rig.connect()
+  const values = [] as unknown[]
   const loop = async () => {
     for await (const { value } of kafka.topic('t').read({ until: 'never', ...options })) values.push(value)
   }
@@ -213,7 +214,8 @@ describe('read for ever', () => {
     'ends without an error at its signal, while it waits or between two records',
     rigged(one, async rig => {
       await append(rig, range(0, 3))
-      const [waiting, busy] = [new AbortController(), new AbortController()]
+      const waiting = new AbortController()
+      const busy = new AbortController()
       const { ended, values } = follow(rig, { signal: waiting.signal })
       await rig.sleep(1000)
       waiting.abort()
@@ -280,7 +282,8 @@ describe('transactions', () => {
   const visible = [1, 3, 4, 5, 13]
 
   async function write(rig: Rig): Promise<void> {
-    const [partition, sequences] = [rig.cluster.partition('t', 0), new Map<number, number>()]
+    const partition = rig.cluster.partition('t', 0)
+    const sequences = new Map<number, number>()
     for (const [offset, step] of log.entries()) {
       const producerId = step.charCodeAt(0)
       const baseSequence = sequences.get(producerId) ?? 0

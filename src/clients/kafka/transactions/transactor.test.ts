@@ -436,7 +436,8 @@ describe('two clients with one transactionalId', () => {
     it(
       `a producer that is replaced ${when} stops for good, and does not fence its successor`,
       rigged(one, async rig => {
-        const [old, successor] = [producer(rig, { clientId: 'old' }), producer(rig)]
+        const old = producer(rig, { clientId: 'old' })
+        const successor = producer(rig)
         const fenced = { code: 'FENCED', outcome: 'aborted', message: /^(?!.*Cannot abort)/ }
         await assert.rejects(
           replace(old, () => successor.send(1)),
@@ -456,7 +457,8 @@ describe('two clients with one transactionalId', () => {
   it(
     'a producer that was cut off in a transaction does not fence its successor when it is back',
     rigged(one, async rig => {
-      const [old, successor] = [producer(rig, { clientId: 'old' }), producer(rig)]
+      const old = producer(rig, { clientId: 'old' })
+      const successor = producer(rig)
       let reconnect = () => {}
       const aborting = old.send(0, () => {
         reconnect = cutOff(rig, 'old')
@@ -475,11 +477,18 @@ describe('two clients with one transactionalId', () => {
 describe('denials', () => {
   const set = { 'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer' }
   const rule = (resourceType: number, resourceName: string, operation: number = operations.WRITE) => ({
-    ...{ resourceType, resourceName, operation, patternType: patternTypes.LITERAL },
-    ...{ principal: 'User:ANONYMOUS', host: '*', permission: permissions.ALLOW },
+    resourceType,
+    resourceName,
+    operation,
+    patternType: patternTypes.LITERAL,
+    principal: 'User:ANONYMOUS',
+    host: '*',
+    permission: permissions.ALLOW,
   })
   const { TOPIC, TRANSACTIONAL_ID } = resourceTypes
-  const [topic, id, reader] = [rule(TOPIC, 't'), rule(TRANSACTIONAL_ID, 'tx'), rule(TOPIC, 't', operations.READ)]
+  const topic = rule(TOPIC, 't')
+  const id = rule(TRANSACTIONAL_ID, 'tx')
+  const reader = rule(TOPIC, 't', operations.READ)
 
   for (const [brokerError, given, lacking] of [
     ['TRANSACTIONAL_ID_AUTHORIZATION_FAILED', topic, id],
@@ -516,7 +525,8 @@ describe('signals and close', () => {
     'a signal aborts an open transaction, and takes a waiting one out of the line',
     rigged(one, async rig => {
       const { kafka, t, send } = producer(rig)
-      const [open, waiting] = [new AbortController(), new AbortController()]
+      const open = new AbortController()
+      const waiting = new AbortController()
       const cancelled = { code: 'CANCELLED', outcome: 'aborted' }
       const first = kafka.transaction(tx => tx.produce(t, { value: 0 }).then(never), { signal: open.signal })
       const second = kafka.transaction(tx => tx.produce(t, { value: 1 }), { signal: waiting.signal })

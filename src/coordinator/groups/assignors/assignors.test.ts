@@ -212,7 +212,8 @@ describe('a group of 1,000 members and 10,000 partitions', () => {
   }
   for (const [shape, poolsOf] of Object.entries(shapes)) {
     it(`${shape} is balanced in under 20 times the steps that a group a tenth of its size needs`, () => {
-      const [small, large] = [balance(100, poolsOf(100)), balance(1000, poolsOf(1000))]
+      const small = balance(100, poolsOf(100))
+      const large = balance(1000, poolsOf(1000))
       assert.ok(large.steps < 20 * small.steps, `${large.steps} and ${small.steps}`)
       const loads = [...Map.groupBy(large.placements.flat(), bin => bin).values()].map(({ length }) => length)
       assert.deepEqual(loads, Array(1000).fill(10))

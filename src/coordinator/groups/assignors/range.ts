@@ -17,7 +17,8 @@ export const rangeAssignor: Assignor = (unsorted, partitionCounts) => {
   const targets = emptyTargets(members)
   for (const [topic, subscribers] of subscribersByTopic(members, partitionCounts)) {
     const count = partitionCounts.get(topic)!
-    const [each, surplus] = [Math.floor(count / subscribers.length), count % subscribers.length]
+    const each = Math.floor(count / subscribers.length)
+    const surplus = count % subscribers.length
     for (let rank = 0, partition = 0; partition < count; rank++) {
       const end = partition + each + (rank < surplus ? 1 : 0)
       while (partition < end) assign(targets, members[subscribers[rank]!]!, topic, partition++)

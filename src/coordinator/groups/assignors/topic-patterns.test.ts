@@ -43,7 +43,8 @@ test('a subscription pattern that is too long or too complex is refused, but an 
 })
 
 test('the cache of compiled subscription patterns keeps those in use, and drops the others', () => {
-  const [used, unused] = [topicPattern('used'), topicPattern('unused')]
+  const used = topicPattern('used')
+  const unused = topicPattern('unused')
   for (let index = 0; index < 100; index++) {
     topicPattern(`t${index}`)
     assert.equal(topicPattern('used'), used)

@@ -2,11 +2,11 @@
 import { groupConfigOf } from '../../../engine/api/group-configs.ts'
 import type { GroupKind } from '../model/membership.ts'
 import { type ConsumerGroup, newConsumerGroup } from './protocol.ts'
-import { consumerTables } from './records.ts'
+import { consumerSchemas } from './records.ts'
 
 export const consumerKind: GroupKind<ConsumerGroup> = {
   type: 'consumer',
-  recordTypes: Object.values(consumerTables).map(({ type }) => type),
+  recordTypes: Object.values(consumerSchemas).map(({ type }) => type),
   create: (groupId, parts) =>
     newConsumerGroup(groupId, { topics: parts.storage, config: () => groupConfigOf(parts, groupId).consumer }),
 }

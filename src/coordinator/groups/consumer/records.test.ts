@@ -2,13 +2,19 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { StructNode } from '../../../wire/messages/schema.ts'
 import { kafkaMessage, withoutKafkaMessages as skip } from '../../../wire/testing/kafka-messages.ts'
-import { type ConsumerRecord, consumerTables, decodeConsumerRecord, encodeConsumerRecord } from './records.ts'
+import { type ConsumerRecord, consumerSchemas, decodeConsumerRecord, encodeConsumerRecord } from './records.ts'
 
 const topicId = '0123456789abcdef0123456789abcdef'
 const held = (partition: number, epoch: number) => new Map([[topicId, new Map([[partition, epoch]])]])
 const details = {
-  ...{ clientId: 'c', clientHost: '/h', rebalanceTimeoutMs: 9, rackId: 'r', topicNames: ['t'], pattern: 'a.*' },
-  ...{ principal: null, assignor: 'range' },
+  clientId: 'c',
+  clientHost: '/h',
+  rebalanceTimeoutMs: 9,
+  rackId: 'r',
+  topicNames: ['t'],
+  pattern: 'a.*',
+  principal: null,
+  assignor: 'range',
   classic: { sessionTimeoutMs: 8, protocols: [{ name: 'range', metadata: Buffer.from('x') }] },
 }
 const current = { epoch: 5, previousEpoch: 4, state: 'unrevoked', assigned: held(1, 2), revoking: held(3, 4) } as const
@@ -72,10 +78,10 @@ function kafkaRows(fields: readonly KafkaField[], structs: readonly KafkaField[]
 }
 
 test("the consumer group record schemas match Kafka's", { skip }, () => {
-  for (const table of Object.values(consumerTables).flatMap(({ key, value }) => [key, value])) {
-    const schema = kafkaMessage<KafkaSchema>('group-coordinator-4.4.0', table.name)!
+  for (const own of Object.values(consumerSchemas).flatMap(({ key, value }) => [key, value])) {
+    const schema = kafkaMessage<KafkaSchema>('group-coordinator-4.4.0', own.name)!
     const { apiKey, flexibleVersions, fields, commonStructs = [] } = schema
-    assert.deepEqual([table.apiKey, table.flexibleSince === 0], [apiKey, flexibleVersions === '0+'], table.name)
-    assert.deepEqual(ourRows(table.body), kafkaRows(fields, commonStructs), table.name)
+    assert.deepEqual([own.apiKey, own.flexibleSince === 0], [apiKey, flexibleVersions === '0+'], own.name)
+    assert.deepEqual(ourRows(own.body), kafkaRows(fields, commonStructs), own.name)
   }
 })

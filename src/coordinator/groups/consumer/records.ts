@@ -24,7 +24,7 @@ import {
 import { ProtocolError } from '../../../wire/protocol-error.ts'
 import { assignmentOf, type HeldAssignment, hold, indexesOf } from '../heartbeat/assignment.ts'
 import type { CoreRecord, MemberState } from '../heartbeat/protocol.ts'
-import { decodeValue, encodeRecord, groupKey, memberKey, recordTable } from '../heartbeat/record-tables.ts'
+import { decodeValue, encodeRecord, groupKey, memberKey, recordSchemas } from '../heartbeat/record-schemas.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import { decodeRecordPart } from '../model/offsets-format.ts'
 import type { ConsumerDetails } from './member.ts'
@@ -46,14 +46,14 @@ const heldPartitions = array(
   struct({ topicId: uuid, partitions: array(int32), assignmentEpochs: tagged(0, 0, nullableArray(int32), null) }),
 )
 
-export const consumerTables = {
+export const consumerSchemas = {
   // Kafka's metadata hashes have 64 bits, more than a JavaScript number holds exactly. An inexact value is harmless: it
   // only causes a group epoch bump.
-  epoch: recordTable(3, 'ConsumerGroupMetadata', groupKey, {
+  epoch: recordSchemas(3, 'ConsumerGroupMetadata', groupKey, {
     epoch: int32,
     metadataHash: tagged(0, 0, int64Saturating, 0),
   }),
-  member: recordTable(5, 'ConsumerGroupMemberMetadata', memberKey, {
+  member: recordSchemas(5, 'ConsumerGroupMemberMetadata', memberKey, {
     instanceId: nullableString,
     rackId: nullableString,
     clientId: string,
@@ -64,21 +64,21 @@ export const consumerTables = {
     serverAssignor: nullableString,
     classicMemberMetadata: tagged(0, 0, nullableSince(0, classicMember), null),
   }),
-  targetEpoch: recordTable(6, 'ConsumerGroupTargetAssignmentMetadata', groupKey, {
+  targetEpoch: recordSchemas(6, 'ConsumerGroupTargetAssignmentMetadata', groupKey, {
     assignmentEpoch: int32,
     assignmentTimestamp: tagged(0, 0, int64, 0),
   }),
-  target: recordTable(7, 'ConsumerGroupTargetAssignmentMember', memberKey, {
+  target: recordSchemas(7, 'ConsumerGroupTargetAssignmentMember', memberKey, {
     topicPartitions: array(struct({ topicId: uuid, partitions: array(int32) })),
   }),
-  current: recordTable(8, 'ConsumerGroupCurrentMemberAssignment', memberKey, {
+  current: recordSchemas(8, 'ConsumerGroupCurrentMemberAssignment', memberKey, {
     memberEpoch: int32,
     previousMemberEpoch: int32,
     state: int8,
     assignedPartitions: heldPartitions,
     partitionsPendingRevocation: heldPartitions,
   }),
-  pattern: recordTable(
+  pattern: recordSchemas(
     16,
     'ConsumerGroupRegularExpression',
     { groupId: string, regularExpression: string },
@@ -90,7 +90,7 @@ export const consumerTables = {
 const memberStates: readonly MemberState[] = ['stable', 'unrevoked', 'unreleased']
 
 export function encodeConsumerRecord(groupId: string, record: ConsumerRecord): KindRecord {
-  const { epoch, member, targetEpoch, target, current, pattern } = consumerTables
+  const { epoch, member, targetEpoch, target, current, pattern } = consumerSchemas
   switch (record.of) {
     case 'epoch': {
       const { value } = record
@@ -132,7 +132,7 @@ export function encodeConsumerRecord(groupId: string, record: ConsumerRecord): K
 
 /** Throws a `ProtocolError` if the record is malformed or of another type. */
 export function decodeConsumerRecord({ type, key, value }: KindRecord & { readonly value: Buffer }): ConsumerRecord {
-  const { epoch, member, targetEpoch, target, current, pattern } = consumerTables
+  const { epoch, member, targetEpoch, target, current, pattern } = consumerSchemas
   const memberId = () => decodeRecordPart(member.key, 0, key).memberId
   switch (type) {
     case epoch.type: {
@@ -181,7 +181,7 @@ export function topicPartitionsOf(assignment: Iterable<readonly [string, Paramet
   return Array.from(assignment, ([key, indexes]) => ({ topicId: key as TopicId, partitions: indexesOf(indexes) }))
 }
 
-type MemberValue = typeof consumerTables.member.value
+type MemberValue = typeof consumerSchemas.member.value
 
 function memberBody(instanceId: string | null, details: ConsumerDetails): Draft<MemberValue> {
   const { rackId, clientId, clientHost, rebalanceTimeoutMs, classic } = details
@@ -224,7 +224,7 @@ function heldBody(held: HeldAssignment) {
   }))
 }
 
-function heldOf(lists: Body<typeof consumerTables.current.value>['assignedPartitions'], memberEpoch: number) {
+function heldOf(lists: Body<typeof consumerSchemas.current.value>['assignedPartitions'], memberEpoch: number) {
   const held = new Map<string, Map<number, number>>()
   for (const { topicId, partitions, assignmentEpochs } of lists)
     for (const [i, partition] of partitions.entries())

@@ -149,7 +149,8 @@ export class Subscriptions {
 
 /** Returns a 52-bit hash of the text, combined from two multiplicative hashes. */
 function hashOf(text: string): number {
-  let [high, low] = [1, 1]
+  let high = 1
+  let low = 1
   for (let i = 0; i < text.length; i++) {
     high = Math.imul(high ^ (high >>> 15) ^ text.charCodeAt(i), 0x9e3779b1)
     low = Math.imul(low ^ text.charCodeAt(i), 0x01000193)

@@ -333,16 +333,16 @@ function structsIn(type: TypeNode): StructNode[] {
   return type.kind === 'array' && type.element.kind === 'struct' ? [type.element] : []
 }
 
-const tables: readonly Message[] = [offsetCommitKey, offsetCommitValue, groupMetadataKey, groupMetadataValue]
-for (const table of tables) {
-  test(`the record schema ${table.name} has the same fields as in Kafka`, { skip }, () => {
-    const schema = kafkaMessage<KafkaSchema>('group-coordinator-4.4.0', table.name)!
-    assert.equal(table.apiKey, schema.apiKey)
-    assert.deepEqual(table.versions, rangeOf(schema.validVersions))
-    assert.equal(table.flexibleSince, rangeOf(schema.flexibleVersions)[0])
-    for (const version of versionsOf(table)) {
+const schemas: readonly Message[] = [offsetCommitKey, offsetCommitValue, groupMetadataKey, groupMetadataValue]
+for (const own of schemas) {
+  test(`the record schema ${own.name} has the same fields as in Kafka`, { skip }, () => {
+    const schema = kafkaMessage<KafkaSchema>('group-coordinator-4.4.0', own.name)!
+    assert.equal(own.apiKey, schema.apiKey)
+    assert.deepEqual(own.versions, rangeOf(schema.validVersions))
+    assert.equal(own.flexibleSince, rangeOf(schema.flexibleVersions)[0])
+    for (const version of versionsOf(own)) {
       const rows = kafkaRows(schema, schema.fields, version)
-      const ours = ourRows(table.body, version)
+      const ours = ourRows(own.body, version)
       assert.deepEqual(withoutImplied(ours), withoutImplied(rows), `version ${version}`)
     }
   })

@@ -3,7 +3,7 @@
  * read Kafka's. The key starts with an int16 record type, and the value with an int16 schema version. Records are
  * written in the versions that Kafka 4.3 writes, and all versions are read.
  *
- * `offsets-format.test.ts` checks the tables against Kafka's schemas and the bytes against Kafka's output.
+ * `offsets-format.test.ts` checks the schemas against Kafka's and the bytes against Kafka's output.
  */
 import { noTopicId } from '../../../base/ids.ts'
 import { ownCopy } from '../../../base/own-copy.ts'
@@ -47,7 +47,7 @@ export const offsetCommitKey = message({
 })
 
 /** Only version 1 has the expiry time. Version 3 adds the leader epoch, and version 4 the topic id. */
-const offsetValueTable = {
+const offsetValueSchema = {
   name: 'OffsetCommitValue',
   apiKey: keyKinds.offset,
   versions: [0, 4],
@@ -61,12 +61,12 @@ const offsetValueTable = {
     topicId: tagged(0, 4, uuid, noTopicId),
   },
 } as const
-export const offsetCommitValue = message(offsetValueTable)
+export const offsetCommitValue = message(offsetValueSchema)
 /** Kafka's offset value plus tidelog's tagged fields. Their tags are far above Kafka's, and its readers skip them. */
 export const storedOffsetValue = message({
-  ...offsetValueTable,
+  ...offsetValueSchema,
   body: {
-    ...offsetValueTable.body,
+    ...offsetValueSchema.body,
     isCopied: tagged(10_000, 4, bool, false),
     cutEpoch: tagged(10_001, 4, int32, -1),
     ownExpiry: tagged(10_002, 4, int64, -1),
@@ -238,10 +238,10 @@ const versionBytes = 2
  * Encodes a record's key or value. `first` is the leading int16: the record type for a key, the schema version for a
  * value.
  */
-export function encodeRecordPart<M extends Message>(table: M, version: number, first: number, body: Draft<M>): Buffer {
+export function encodeRecordPart<M extends Message>(schema: M, version: number, first: number, body: Draft<M>): Buffer {
   const to = new WireWriter()
   to.int16(first)
-  writeBody(table, version, to, body)
+  writeBody(schema, version, to, body)
   return flattenRope(to.finish())
 }
 
@@ -251,10 +251,10 @@ function versionOf(bytes: Buffer): number {
 }
 
 /** Decodes a record's key or value, skipping its leading int16. Throws a `ProtocolError` if it is malformed. */
-export function decodeRecordPart<M extends Message>(table: M, version: number, bytes: Buffer): Body<M> {
-  if (!supportsVersion(table, version)) throw new ProtocolError(`a ${table.name} has the unknown version ${version}`)
+export function decodeRecordPart<M extends Message>(schema: M, version: number, bytes: Buffer): Body<M> {
+  if (!supportsVersion(schema, version)) throw new ProtocolError(`a ${schema.name} has the unknown version ${version}`)
   const from = new WireReader(ropeOf(bytes.subarray(versionBytes)), never)
-  const body = readBody(table, version, from)
+  const body = readBody(schema, version, from)
   from.finish()
   return body
 }

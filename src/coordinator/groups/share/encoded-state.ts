@@ -51,7 +51,8 @@ export class EncodedQueueState {
 
   #forget({ from, to }: Range): void {
     if (from >= to || this.#pages.size === 0) return
-    const [first, last] = [Math.floor(from / pageSize), Math.floor((to - 1) / pageSize)]
+    const first = Math.floor(from / pageSize)
+    const last = Math.floor((to - 1) / pageSize)
     if (first === last) this.#pages.delete(first)
     else for (const number of this.#pages.keys()) if (number >= first && number <= last) this.#pages.delete(number)
   }

@@ -22,7 +22,7 @@ import {
   nothing,
 } from '../heartbeat/assignment.ts'
 import type { CoreRecord, MemberDetails } from '../heartbeat/protocol.ts'
-import { decodeValue, encodeRecord, groupKey, memberKey, recordTable } from '../heartbeat/record-tables.ts'
+import { decodeValue, encodeRecord, groupKey, memberKey, recordSchemas } from '../heartbeat/record-schemas.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import { decodeRecordPart } from '../model/offsets-format.ts'
 
@@ -34,24 +34,24 @@ export interface ShareDetails extends MemberDetails {
 
 const topicPartitions = array(struct({ topicId: uuid, partitions: array(int32) }))
 
-export const shareTables = {
-  member: recordTable(10, 'ShareGroupMemberMetadata', memberKey, {
+export const shareSchemas = {
+  member: recordSchemas(10, 'ShareGroupMemberMetadata', memberKey, {
     rackId: nullableString,
     clientId: string,
     clientHost: string,
     subscribedTopicNames: array(string),
   }),
-  epoch: recordTable(11, 'ShareGroupMetadata', groupKey, {
+  epoch: recordSchemas(11, 'ShareGroupMetadata', groupKey, {
     epoch: int32,
     metadataHash: int64Saturating,
     unreadTopics: tagged(20_000, 0, array(struct({ topicId: uuid, partitions: int32 })), []),
   }),
-  targetEpoch: recordTable(12, 'ShareGroupTargetAssignmentMetadata', groupKey, {
+  targetEpoch: recordSchemas(12, 'ShareGroupTargetAssignmentMetadata', groupKey, {
     assignmentEpoch: int32,
     assignmentTimestamp: tagged(0, 0, int64, 0),
   }),
-  target: recordTable(13, 'ShareGroupTargetAssignmentMember', memberKey, { topicPartitions }),
-  current: recordTable(14, 'ShareGroupCurrentMemberAssignment', memberKey, {
+  target: recordSchemas(13, 'ShareGroupTargetAssignmentMember', memberKey, { topicPartitions }),
+  current: recordSchemas(14, 'ShareGroupCurrentMemberAssignment', memberKey, {
     memberEpoch: int32,
     previousMemberEpoch: int32,
     state: int8,
@@ -74,7 +74,7 @@ export function encodeMemberRecord(
   record: CoreRecord<ShareDetails>,
   unread?: PartitionCounts,
 ): KindRecord {
-  const { member, epoch, targetEpoch, target, current } = shareTables
+  const { member, epoch, targetEpoch, target, current } = shareSchemas
   switch (record.of) {
     case 'epoch': {
       const { value } = record
@@ -117,7 +117,7 @@ export function encodeMemberRecord(
  * type.
  */
 export function decodeMemberRecord(record: KindRecord & { readonly value: Buffer }): CoreRecord<ShareDetails> {
-  const { member, epoch, targetEpoch, target, current } = shareTables
+  const { member, epoch, targetEpoch, target, current } = shareSchemas
   const { type, key, value } = record
   const memberId = () => decodeRecordPart(member.key, 0, key).memberId
   switch (type) {
@@ -153,7 +153,7 @@ export function decodeMemberRecord(record: KindRecord & { readonly value: Buffer
 
 /** Decodes the partition counts in the value of a group's epoch record. */
 export function unreadTopicsIn(value: Buffer): Map<TopicId, number> {
-  const { unreadTopics } = decodeValue(shareTables.epoch, value)
+  const { unreadTopics } = decodeValue(shareSchemas.epoch, value)
   return new Map(unreadTopics.map(({ topicId, partitions }) => [topicId as TopicId, partitions]))
 }
 

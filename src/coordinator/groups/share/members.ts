@@ -18,7 +18,7 @@ import {
   encodeMemberRecord,
   listOf,
   type ShareDetails,
-  shareTables,
+  shareSchemas,
   unreadTopicsIn,
 } from './member-records.ts'
 
@@ -132,7 +132,7 @@ export class ShareProtocol implements Protocol<ShareDetails> {
   }
 
   decode(record: KindRecord & { readonly value: Buffer }): CoreRecord<ShareDetails> {
-    if (record.type === shareTables.epoch.type) this.#unread = unreadTopicsIn(record.value)
+    if (record.type === shareSchemas.epoch.type) this.#unread = unreadTopicsIn(record.value)
     return decodeMemberRecord(record)
   }
 

@@ -11,7 +11,7 @@ import { ProtocolError } from '../../../wire/protocol-error.ts'
 import { WireReader } from '../../../wire/reader.ts'
 import { WireWriter } from '../../../wire/writer.ts'
 import type { KindRecord } from '../model/group-record.ts'
-import { type QueueId, type Starter, starters } from './queue-store.ts'
+import { type QueueId, type Starter, starters } from './queue-storage.ts'
 
 /**
  * The record type (the key's first field) of queue state. It is far above Kafka's record types, to avoid collisions.

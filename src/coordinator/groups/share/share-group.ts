@@ -10,15 +10,15 @@ import { HeartbeatGroup } from '../heartbeat/group.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import type { GroupKind, KindDeps, Membership, Step, WatchedQueue } from '../model/membership.ts'
 import type { GroupState } from '../model/requests.ts'
-import { type ShareDetails, shareTables } from './member-records.ts'
+import { type ShareDetails, shareSchemas } from './member-records.ts'
 import { ShareProtocol } from './members.ts'
 import { type QueueRecord, queueOfKey, queueRecordType } from './queue-records.ts'
-import type { QueueId } from './queue-store.ts'
+import type { QueueId } from './queue-storage.ts'
 import { ShareQueueStates, type ShareQueueStatesDeps } from './stored-queues.ts'
 
 export const shareKind: GroupKind<ShareGroup> = {
   type: 'share',
-  recordTypes: [queueRecordType, ...Object.values(shareTables).map(({ type }) => type)],
+  recordTypes: [queueRecordType, ...Object.values(shareSchemas).map(({ type }) => type)],
   create: (groupId, parts) => new ShareGroup(groupId, parts),
   setBack(record, endOf): QueueRecord {
     const id = record.type === queueRecordType ? queueOfKey(record.key) : null

@@ -14,7 +14,7 @@ import {
   queueRecordType,
   typeOfEntry,
 } from './queue-records.ts'
-import type { QueueId } from './queue-store.ts'
+import type { QueueId } from './queue-storage.ts'
 
 /** The parts of the groups' log that erase outdated errors. `live` is the state of the log's groups. */
 export function erasingErrors(storage: Storage, live: () => Iterable<Live<GroupRecord>>) {
@@ -44,7 +44,8 @@ function withoutDeletedErrors(
   const pieces: Piece[] = []
   return records.flatMap(record => {
     if (record.of !== 'kind' || !hasErrors(record)) return record
-    const [id, piece] = [queueOfKey(record.key), decodePiece(record.value as Buffer)]
+    const id = queueOfKey(record.key)
+    const piece = decodePiece(record.value as Buffer)
     if (id === null || piece === null) return record
     const entry = assemble(pieces, piece)
     if (entry === null) return []

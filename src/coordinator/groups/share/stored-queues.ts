@@ -40,7 +40,7 @@ import {
   type QueueWrite,
   type Starter,
   type StoredSummary,
-} from './queue-store.ts'
+} from './queue-storage.ts'
 
 export interface ShareQueueStatesDeps {
   /**

@@ -27,10 +27,8 @@ export function endpointsOf(members: Iterable<Member<StreamsDetails>>, layout: L
     const userEndpoint = threads[0]?.details.userEndpoint
     if (!userEndpoint) return []
     const held = threads.map(({ current }) => current.assigned)
-    const [activePartitions, standbyPartitions] = [
-      partitionsOf(held, 'active', layout),
-      partitionsOf(held, 'standby', layout),
-    ]
+    const activePartitions = partitionsOf(held, 'active', layout)
+    const standbyPartitions = partitionsOf(held, 'standby', layout)
     return { userEndpoint, activePartitions, standbyPartitions }
   })
   if (list.length === 0) return noEndpoints

@@ -18,7 +18,7 @@ import { endpoint, keyValue, taskIds, topologyFields } from '../../../wire/messa
 import { ProtocolError } from '../../../wire/protocol-error.ts'
 import { type HeldAssignment, hold } from '../heartbeat/assignment.ts'
 import type { CoreRecord, MemberState, Progress } from '../heartbeat/protocol.ts'
-import { decodeValue, encodeRecord, groupKey, memberKey, recordTable } from '../heartbeat/record-tables.ts'
+import { decodeValue, encodeRecord, groupKey, memberKey, recordSchemas } from '../heartbeat/record-schemas.ts'
 import type { KindRecord } from '../model/group-record.ts'
 import { decodeRecordPart } from '../model/offsets-format.ts'
 import { assignmentFrom, keyOf, taskLists, tasksIn } from './tasks.ts'
@@ -32,14 +32,14 @@ const heldTasks = array(
   }),
 )
 
-export const streamsTables = {
-  epoch: recordTable(17, 'StreamsGroupMetadata', groupKey, {
+export const streamsSchemas = {
+  epoch: recordSchemas(17, 'StreamsGroupMetadata', groupKey, {
     epoch: int32,
     metadataHash: int64Saturating,
     validatedTopologyEpoch: tagged(0, 0, int32, -1),
     lastAssignmentConfigs: tagged(1, 0, nullableArray(keyValue), null),
   }),
-  member: recordTable(19, 'StreamsGroupMemberMetadata', memberKey, {
+  member: recordSchemas(19, 'StreamsGroupMemberMetadata', memberKey, {
     instanceId: nullableString,
     rackId: nullableString,
     clientId: string,
@@ -50,16 +50,16 @@ export const streamsTables = {
     userEndpoint: withDefault(nullableSince(0, endpoint), null),
     clientTags: array(keyValue),
   }),
-  targetEpoch: recordTable(20, 'StreamsGroupTargetAssignmentMetadata', groupKey, {
+  targetEpoch: recordSchemas(20, 'StreamsGroupTargetAssignmentMetadata', groupKey, {
     assignmentEpoch: int32,
     assignmentTimestamp: tagged(0, 0, int64, 0),
   }),
-  target: recordTable(21, 'StreamsGroupTargetAssignmentMember', memberKey, {
+  target: recordSchemas(21, 'StreamsGroupTargetAssignmentMember', memberKey, {
     activeTasks: array(taskIds),
     standbyTasks: array(taskIds),
     warmupTasks: array(taskIds),
   }),
-  current: recordTable(22, 'StreamsGroupCurrentMemberAssignment', memberKey, {
+  current: recordSchemas(22, 'StreamsGroupCurrentMemberAssignment', memberKey, {
     memberEpoch: int32,
     previousMemberEpoch: int32,
     state: int8,
@@ -70,13 +70,13 @@ export const streamsTables = {
     standbyTasksPendingRevocation: heldTasks,
     warmupTasksPendingRevocation: heldTasks,
   }),
-  topology: recordTable(23, 'StreamsGroupTopology', groupKey, topologyFields),
+  topology: recordSchemas(23, 'StreamsGroupTopology', groupKey, topologyFields),
 } as const
 
 /**
  * A member's data other than its id, epochs and tasks. Members with the same `processId` are threads of one process.
  */
-export type StreamsDetails = Omit<Body<typeof streamsTables.member.value>, 'instanceId'>
+export type StreamsDetails = Omit<Body<typeof streamsSchemas.member.value>, 'instanceId'>
 
 export type StreamsRecord = CoreRecord<StreamsDetails> | { readonly of: 'topology'; readonly value: Topology }
 
@@ -94,7 +94,7 @@ export interface AssignorInput {
 const memberStates: readonly MemberState[] = ['stable', 'unrevoked', 'unreleased']
 
 export function encodeStreamsRecord(groupId: string, record: StreamsRecord, input: () => AssignorInput): KindRecord {
-  const { epoch, member, targetEpoch, target, current, topology } = streamsTables
+  const { epoch, member, targetEpoch, target, current, topology } = streamsSchemas
   switch (record.of) {
     case 'epoch':
       return encodeRecord(epoch, { groupId }, record.value && epochBody(record.value, input()))
@@ -118,7 +118,7 @@ export function encodeStreamsRecord(groupId: string, record: StreamsRecord, inpu
 
 /** Decodes a streams group's record. Throws a `ProtocolError` if it is malformed or of another type. */
 export function decodeStreamsRecord({ type, key, value }: KindRecord & { readonly value: Buffer }): StreamsRecord {
-  const { epoch, member, targetEpoch, target, current, topology } = streamsTables
+  const { epoch, member, targetEpoch, target, current, topology } = streamsSchemas
   const memberId = () => decodeRecordPart(member.key, 0, key).memberId
   switch (type) {
     case epoch.type: {
@@ -147,7 +147,7 @@ export function decodeStreamsRecord({ type, key, value }: KindRecord & { readonl
 }
 
 export function topologyBytes(topology: Topology): number {
-  return encodeRecord(streamsTables.topology, { groupId: '' }, topology).value?.length ?? 0
+  return encodeRecord(streamsSchemas.topology, { groupId: '' }, topology).value?.length ?? 0
 }
 
 function epochBody({ epoch, inputHash }: { epoch: number; inputHash: number }, input: AssignorInput) {
@@ -179,7 +179,7 @@ function currentBody({ epoch, previousEpoch, state, assigned, revoking }: Progre
   }
 }
 
-function progressOf(body: Body<typeof streamsTables.current.value>): Progress {
+function progressOf(body: Body<typeof streamsSchemas.current.value>): Progress {
   const heldOf = (active: typeof body.activeTasks, standby: typeof body.standbyTasks) => {
     const held = new Map<string, Map<number, number>>()
     for (const [role, lists] of [

@@ -47,7 +47,8 @@ test('the streams assignor makes each task active once, balances members, and gi
       const members = everybody.filter((_, i) => i === seed % everybody.length || random.chance(0.5))
       const standbys = random.between(0, 3)
       assigned = assign(subtopologies, members, standbys, assigned)
-      const [active, standby] = [ownersOf(assigned, 'active'), ownersOf(assigned, 'standby')]
+      const active = ownersOf(assigned, 'active')
+      const standby = ownersOf(assigned, 'standby')
       const copies = Math.min(standbys + 1, new Set(members.map(processOf)).size)
       const tasks = [...subtopologies].flatMap(([id, { count }]) =>
         Array.from({ length: count }, (_, i) => `${id}_${i}`),
@@ -81,7 +82,8 @@ test('the tasks of a lost streams instance go to the processes that had them as 
   const members = ['a.1', 'a.2', 'b.1', 'b.2', 'c.1', 'c.2']
   const before = assign(stateful(24), members, 1)
   const after = assign(stateful(24), members.slice(2), 1, before)
-  const [standby, active] = [ownersOf(before, 'standby'), ownersOf(after, 'active')]
+  const standby = ownersOf(before, 'standby')
+  const active = ownersOf(after, 'active')
   assert.equal(moved(before, after).length, 8)
   for (const task of moved(before, after)) {
     assert.equal(processOf(active.get(task)![0]!), processOf(standby.get(task)![0]!), task)

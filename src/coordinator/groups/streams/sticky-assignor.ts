@@ -223,7 +223,8 @@ class ThreadsByLoad {
   }
 
   #countBelow(load: number): number {
-    let [low, high] = [0, this.#threads.length]
+    let low = 0
+    let high = this.#threads.length
     while (low < high) {
       const middle = (low + high) >>> 1
       if ((this.#threads[middle] as Thread).load < load) low = middle + 1

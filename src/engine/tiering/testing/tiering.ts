@@ -13,7 +13,7 @@ import type { ObjectStore } from '../../../io/object-store.ts'
 import { MemoryDisk } from '../../../io/testing/disk.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { readBatchHeader } from '../../../wire/record-batch.ts'
-import type { PartitionStore } from '../../api/storage.ts'
+import type { PartitionApi } from '../../api/storage.ts'
 import { Engine } from '../../engine.ts'
 import { nodeLogSettings } from '../../settings.ts'
 
@@ -81,13 +81,13 @@ export interface TieredNode extends AsyncDisposable {
   /** As a SIGKILL does: nothing that it began goes on. The disk as the next process finds it. */
   kill(): MemoryDisk
   /** Of the one topic, made at the first start. */
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   chain(): readonly Segment[]
   configure(configs: Readonly<Record<string, string>>): Promise<void>
   /** Until the metadata, or what it says of a partition, is like that. */
   until(holds: (chain: readonly Segment[]) => boolean): Promise<void>
   /** One batch, acknowledged. */
-  write(text: string, bytes?: number, to?: PartitionStore): Promise<void>
+  write(text: string, bytes?: number, to?: PartitionApi): Promise<void>
   /** Every byte from the log start to the high watermark, as a consumer gets it. */
   readAll(from?: number): Promise<Buffer>
 }
@@ -151,7 +151,7 @@ export async function startTiered(
   const made = store === null ? overrides : { 'remote.storage.enable': 'true', ...overrides }
   const spec = { name: 't', partitions: 1, replicationFactor: 1, configs: new Map(Object.entries(made)) }
   const topic = engine.topicByName('t') ?? (await created(engine, spec))
-  const partition = topic.partitions[0] as PartitionStore
+  const partition = topic.partitions[0] as PartitionApi
   const id = { topicId: topic.id, index: 0 }
   const chain = () => engine.node.metadata.partition(id)?.chain ?? []
   return {

@@ -59,7 +59,8 @@ export function avroConflicts(readerRoot: AvroType, writerRoot: AvroType, succes
       case 'map':
         return under('[]', compare(reader.members[0]!, writer.members[0]!))
       case 'fixed': {
-        const [read, written] = [reader.attributes['size'], writer.attributes['size']]
+        const read = reader.attributes['size']
+        const written = writer.attributes['size']
         return read === written
           ? []
           : here(`the reader's ${describe(reader)} has size ${read}, and the writer's ${written}`)

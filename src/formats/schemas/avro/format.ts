@@ -29,10 +29,8 @@ export const avro: Format<AvroSchema> = {
   },
   canonical: ({ root, types }) => sortedJson(normalized(root, new Set(types.filter(type => type.isImported)))),
   likeness({ root }) {
-    const [content, whole] = [
-      sortedJson(normalized(root, new Set(), asJavaPrints)),
-      sortedJson(normalized(root, new Set())),
-    ]
+    const content = sortedJson(normalized(root, new Set(), asJavaPrints))
+    const whole = sortedJson(normalized(root, new Set()))
     return { content, indexes: '', extras: whole === content ? '' : whole }
   },
   conflicts: (reader, writer, successor) => avroConflicts(reader.root, writer.root, successor),

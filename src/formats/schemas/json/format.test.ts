@@ -10,7 +10,9 @@ const read = (text: string, imports: object = {}) =>
   })
 const parse = (schema: unknown, imports?: object) => read(JSON.stringify(schema), imports)
 const conflicts = (reader: unknown, writer: unknown) => jsonSchema.conflicts(parse(reader), parse(writer)).join('\n')
-const [string, integer, number] = [{ type: 'string' }, { type: 'integer' }, { type: 'number' }]
+const string = { type: 'string' }
+const integer = { type: 'integer' }
+const number = { type: 'number' }
 const open = (properties: object, ...required: string[]) => ({ type: 'object', properties, required })
 const closed = (properties: object, ...required: string[]) => ({
   ...open(properties, ...required),
@@ -117,7 +119,8 @@ describe('JSON Schema compatibility', () => {
   })
 
   it('finds a conflict inside definitions that refer to each other', () => {
-    const [a, b] = [{ $ref: '#/$defs/a' }, { $ref: '#/$defs/b' }]
+    const a = { $ref: '#/$defs/a' }
+    const b = { $ref: '#/$defs/b' }
     const schema = (n: object) => ({
       ...open({ first: { anyOf: [open({ b }), open({})] }, second: a }),
       $defs: { a: open({ b }), b: open({ a, n }) },
@@ -138,7 +141,8 @@ describe('JSON Schema compatibility', () => {
 
 describe('a new version of a JSON Schema from a schema generator', () => {
   it('may add a required property that has a default, as zod generates it', () => {
-    const [old, note] = [closed({ a: string }, 'a'), { ...string, default: '' }]
+    const old = closed({ a: string }, 'a')
+    const note = { ...string, default: '' }
     const added = (b: object) => closed({ a: string, b }, 'a', 'b')
     assert.equal(conflicts(added(note), old), '')
     assert.equal(conflicts({ ...added({ $ref: '#/$defs/note' }), $defs: { note } }, old), '')

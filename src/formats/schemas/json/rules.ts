@@ -185,7 +185,8 @@ export function isSame(first: unknown, second: unknown): boolean {
       if (seen.get(a)?.has(b)) continue
       seen.set(a, (seen.get(a) ?? new Set()).add(b))
     }
-    const [left, right] = [entriesOf(a), entriesOf(b)]
+    const left = entriesOf(a)
+    const right = entriesOf(b)
     if (left.size !== right.size) return false
     for (const [key, value] of left) if (value !== right.get(key)) pairs.push([value, right.get(key)])
   }

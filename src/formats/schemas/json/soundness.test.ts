@@ -84,7 +84,8 @@ for (const [draft, Validator] of [
       )
         return
       compatible++
-      const [reads, writes] = [compile(reader), compile(writer)]
+      const reads = compile(reader)
+      const writes = compile(writer)
       const lost = values.find(value => writes(value) && !reads(value))
       assert.equal(lost, undefined, JSON.stringify({ reader, writer, lost }))
     })

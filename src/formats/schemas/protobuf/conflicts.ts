@@ -1,7 +1,7 @@
 /** Compares two Protobuf files: messages by name, and their fields by number. */
 import type { Successor } from '../../../io/schemas.ts'
 import { conflictsMax } from '../limits.ts'
-import { type Field, type LinkedFile, type LinkedMessage, oneofOf } from './descriptor.ts'
+import { type Field, oneofOf, type ResolvedFile, type ResolvedMessage } from './descriptor.ts'
 import { isPlaceholder } from './indexes.ts'
 import { featureIn, isMapEntry, printOptions } from './options.ts'
 import { isMessage, isPackable } from './wire.ts'
@@ -27,8 +27,9 @@ const narrower: Readonly<Record<string, readonly string[]>> = {
 }
 
 /** With a `successor`, it also refuses a field that decodes, but may get another value than was written. */
-export function protobufConflicts(reader: LinkedFile, writer: LinkedFile, successor?: Successor): string[] {
-  const [readerPackage, writerPackage] = [reader.file.package ?? '', writer.file.package ?? '']
+export function protobufConflicts(reader: ResolvedFile, writer: ResolvedFile, successor?: Successor): string[] {
+  const readerPackage = reader.file.package ?? ''
+  const writerPackage = writer.file.package ?? ''
   if (readerPackage !== writerPackage)
     return [`package: the reader has "${readerPackage}", and the writer "${writerPackage}"`]
   const found: string[] = []
@@ -38,7 +39,7 @@ export function protobufConflicts(reader: LinkedFile, writer: LinkedFile, succes
   for (const [name, { file, message }] of writer.symbols.messages)
     if (file === writer.file && !isMapEntry(writer.symbols, name) && !isPlaceholder(message)) names.add(name)
 
-  function compareFields(path: string, read: LinkedMessage, written: LinkedMessage): void {
+  function compareFields(path: string, read: ResolvedMessage, written: ResolvedMessage): void {
     for (const field of read.message.field) {
       const other = written.fields.get(field.number)
       const at = `${path}.${field.name}`
@@ -109,10 +110,10 @@ function whyMisread(read: Field, written: Field): string | null {
   return `in field ${read.number}, the reader's ${read.type} cannot hold every ${written.type} of the writer, so values would be misread`
 }
 
-const isRequired = ({ symbols }: LinkedFile, field: Field) =>
+const isRequired = ({ symbols }: ResolvedFile, field: Field) =>
   field.label === 'required' || featureIn(printOptions(symbols, 'Field', field), 'field_presence') === 'LEGACY_REQUIRED'
 
-function describe({ symbols }: LinkedFile, { file }: LinkedMessage, field: Field): string {
+function describe({ symbols }: ResolvedFile, { file }: ResolvedMessage, field: Field): string {
   if (field.typeName === undefined) return field.type
   const options =
     field.type === 'message' && file.edition
@@ -121,5 +122,5 @@ function describe({ symbols }: LinkedFile, { file }: LinkedMessage, field: Field
   return `${featureIn(options, 'message_encoding') === 'DELIMITED' ? 'group' : field.type} ${field.typeName.slice(1)}`
 }
 
-const encodingOf = (schema: LinkedFile, owner: LinkedMessage, field: Field) =>
+const encodingOf = (schema: ResolvedFile, owner: ResolvedMessage, field: Field) =>
   families.find(family => family.includes(field.type)) ?? describe(schema, owner, field)

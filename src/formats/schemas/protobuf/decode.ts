@@ -2,7 +2,7 @@
 import { Cursor, type Read } from '../cursor.ts'
 import { bytesJson, decimalJson, doubleJson, isoTime, scaled, shortFloat } from '../json-values.ts'
 import { checkRecordNesting } from '../limits.ts'
-import type { Field, File, LinkedFile, Symbols } from './descriptor.ts'
+import type { Field, File, ResolvedFile, Symbols } from './descriptor.ts'
 import { messageIn } from './message-in.ts'
 import { featureIn, isMapEntry, printOptions } from './options.ts'
 import {
@@ -32,7 +32,7 @@ const wrappers = /^\.google\.protobuf\.(?:(?:Double|Float|U?Int32|U?Int64|Bool|S
 
 const readers = new WeakMap<Symbols, Map<string, JsonReader>>()
 
-export function decodeProtobuf(schema: LinkedFile, bytes: Buffer): string {
+export function decodeProtobuf(schema: ResolvedFile, bytes: Buffer): string {
   const { typeName, body } = messageIn(schema, bytes)
   const cursor = new Cursor(body)
   const json = jsonReader(schema.symbols, typeName)(cursor, [restOf(cursor)], 0)

@@ -22,7 +22,7 @@ export interface Field extends Element {
   label: 'optional' | 'required' | 'repeated'
   /** A scalar type, `message`, `group` or `enum`. */
   type: string
-  /** After linking, a full name with a leading dot. */
+  /** Once names are resolved, a full name with a leading dot. */
   typeName?: string
   extendee?: string
   defaultValue?: string
@@ -79,14 +79,14 @@ export interface File extends Scope, Header {
 
 /** What a file and its imports define, by full name with a leading dot. */
 export interface Symbols {
-  readonly messages: Map<string, LinkedMessage>
+  readonly messages: Map<string, ResolvedMessage>
   readonly enums: Map<string, Enum>
   readonly extensions: Map<string, Field>
   /** The extensions of each message by number, named by their full names in brackets. */
   readonly extended: Map<string, Map<number, Field>>
 }
 
-export interface LinkedMessage {
+export interface ResolvedMessage {
   readonly message: Message
   readonly file: File
   readonly fields: ReadonlyMap<number, Field>
@@ -138,7 +138,7 @@ export const encodeFile = (file: File): string =>
   Buffer.from(codec.encode(codec.fromObject(file)).finish()).toString('base64')
 
 /** A file whose names are resolved. */
-export interface LinkedFile {
+export interface ResolvedFile {
   readonly file: File
   readonly symbols: Symbols
   /** The file that has the messages of records, if this one is only a public import of it. */

@@ -2,7 +2,7 @@
 import protobufjs from 'protobufjs'
 import * as input from '../json-input.ts'
 import { checkRecordNesting } from '../limits.ts'
-import { type Field, jsonNameOf, type LinkedFile, oneofOf, packageOf, type Symbols } from './descriptor.ts'
+import { type Field, jsonNameOf, oneofOf, packageOf, type ResolvedFile, type Symbols } from './descriptor.ts'
 import type { Value } from './literals.ts'
 import { isMapEntry } from './options.ts'
 import { isMessage, writeField } from './wire.ts'
@@ -10,7 +10,7 @@ import { isMessage, writeField } from './wire.ts'
 const { Misfit, JsonNumber } = input
 
 /** Returns the encoder of a top-level message, by default the first. Its results begin with the message's index. */
-export function protobufEncoder({ file, symbols, wrapped = file }: LinkedFile, name: string | undefined) {
+export function protobufEncoder({ file, symbols, wrapped = file }: ResolvedFile, name: string | undefined) {
   const prefix = packageOf(wrapped)
   const index = wrapped.messages.findIndex(
     one => name === undefined || [one.name, `${prefix}.${one.name}`.slice(1)].includes(name),

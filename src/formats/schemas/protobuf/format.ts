@@ -5,19 +5,19 @@ import { builtInFile } from './built-in.ts'
 import { canonicalFile, contentOf } from './canonical.ts'
 import { protobufConflicts } from './conflicts.ts'
 import { decodeProtobuf } from './decode.ts'
-import { decodeFile, encodeFile, type File, type LinkedFile, type Symbols } from './descriptor.ts'
+import { decodeFile, encodeFile, type File, type ResolvedFile, type Symbols } from './descriptor.ts'
 import { parseText } from './from-text.ts'
 import { earlyEntries, indexesOf, moveEntriesLast } from './indexes.ts'
-import { checkEnums, link } from './link.ts'
 import { declarationsOf } from './names.ts'
 import { printFile } from './print.ts'
+import { checkEnums, resolveNames } from './resolve-names.ts'
 
-export interface ProtobufSchema extends LinkedFile {
+export interface ProtobufSchema extends ResolvedFile {
   /** Undefined if the file has to be printed. */
   readonly text: string | undefined
 }
 
-/** It defines the options, so every schema needs it. It is linked once. */
+/** It defines the options, so every schema needs it. It is resolved once. */
 const descriptorPath = 'google/protobuf/descriptor.proto'
 let descriptorSymbols: Symbols | undefined
 
@@ -28,7 +28,7 @@ export const protobuf: Format<ProtobufSchema> = {
   parse({ text, imports }) {
     if (descriptorSymbols === undefined) {
       descriptorSymbols = symbolsAfter(undefined)
-      link(builtInFile(descriptorPath)!, descriptorSymbols)
+      resolveNames(builtInFile(descriptorPath)!, descriptorSymbols)
     }
     const symbols = symbolsAfter(descriptorSymbols)
     const references = new Map(imports.map(each => [each.name, each.text]))
@@ -41,7 +41,7 @@ export const protobuf: Format<ProtobufSchema> = {
         loaded.set(path, imported)
         load(imported)
       }
-      link(file, symbols)
+      resolveNames(file, symbols)
       return file
     }
     const file = load(read(text))

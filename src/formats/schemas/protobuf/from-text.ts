@@ -10,7 +10,8 @@ import { isScalar } from './wire.ts'
 export function parseText(text: string): File {
   const outline = outlineOf(text)
   if (outline.positions.size === 0) throw new Error('the schema is empty')
-  // A root would add each extension to the first thing with the extended name, even a field. Linking resolves them instead.
+  // A root would add each extension to the first thing with the extended name, even a field. `resolveNames` finds them
+  // instead.
   const root = Object.assign(new protobufjs.Root(), { _handleAdd() {} })
   return fileOf(protobufjs.parse(outline.rest, root, { keepCase: true }).root, outline)
 }
@@ -100,7 +101,7 @@ export function fileOf(top: protobufjs.NamespaceBase, { header, options, positio
   return { name: 'default', ...header, written: options.get('') ?? [], ...scopeOf(top, '', []), service }
 }
 
-/** Linking tells a message from an enum. */
+/** `resolveNames` tells a message from an enum. */
 const typeOf = (name: string) => (isScalar(name) ? { type: name } : { type: 'message', typeName: name })
 
 const isOptional = (field: protobufjs.Field | undefined) => field?.options?.['proto3_optional'] === true

@@ -2,7 +2,7 @@
  * A record names its message by position, and clients disagree on whether the generated entry of a map field takes one.
  * They agree on a file in which every entry comes after the other nested messages (decision 89).
  */
-import type { LinkedFile, Message, Symbols } from './descriptor.ts'
+import type { Message, ResolvedFile, Symbols } from './descriptor.ts'
 import { declarationsOf } from './names.ts'
 import { isMapEntry } from './options.ts'
 
@@ -14,7 +14,7 @@ export const withoutEntries = (symbols: Symbols, path: string, messages: readonl
   messages.filter(({ name }) => !isMapEntry(symbols, `${path}.${name}`))
 
 /** Each message with its nested messages: those that records can be, and the entries before the last of these. */
-function nestingsOf({ file, symbols }: LinkedFile) {
+function nestingsOf({ file, symbols }: ResolvedFile) {
   return declarationsOf(file).flatMap(({ kind, element, path }) => {
     if (kind !== 'Message') return []
     const others = new Set(withoutEntries(symbols, path, element.messages))
@@ -23,10 +23,10 @@ function nestingsOf({ file, symbols }: LinkedFile) {
   })
 }
 
-export const earlyEntries = (schema: LinkedFile): Message[] => nestingsOf(schema).flatMap(({ early }) => early)
+export const earlyEntries = (schema: ResolvedFile): Message[] => nestingsOf(schema).flatMap(({ early }) => early)
 
 /** Equal for files whose messages have the same indexes, if no entry is counted. */
-export const indexesOf = (schema: LinkedFile): string =>
+export const indexesOf = (schema: ResolvedFile): string =>
   nestingsOf(schema)
     .flatMap(({ path, others }) =>
       [...others].flatMap((each, index) => (isPlaceholder(each) ? `${path}:${index}` : [])),
@@ -34,7 +34,7 @@ export const indexesOf = (schema: LinkedFile): string =>
     .join()
 
 /** Changes the file. Each entry that `isCounted` leaves a placeholder behind. */
-export function moveEntriesLast(schema: LinkedFile, isCounted: (entry: Message) => boolean): void {
+export function moveEntriesLast(schema: ResolvedFile, isCounted: (entry: Message) => boolean): void {
   for (const { parent, others, early } of nestingsOf(schema)) {
     const placeholderOf = (entry: Message): Message => {
       let name = `${entry.name.replace(/Entry$/, '')}EntryPlaceholder`

@@ -1,7 +1,7 @@
 /** Which message of its schema a record is. */
 import { Cursor } from '../cursor.ts'
 import { nestingMax } from '../limits.ts'
-import { type LinkedFile, packageOf, type Scope, type Symbols } from './descriptor.ts'
+import { packageOf, type ResolvedFile, type Scope, type Symbols } from './descriptor.ts'
 import { isPlaceholder, withoutEntries } from './indexes.ts'
 import { isMapEntry } from './options.ts'
 import { isUnknown, readFields } from './wire.ts'
@@ -10,10 +10,10 @@ import { isUnknown, readFields } from './wire.ts'
 const tagMin = 8
 
 /** By the indexes that name any message, so that the schema bounds their number. */
-const knownNames = new WeakMap<LinkedFile, Map<string, readonly string[]>>()
+const knownNames = new WeakMap<ResolvedFile, Map<string, readonly string[]>>()
 
 /** The message that a record's indexes name, and the bytes after them. */
-export function messageIn(schema: LinkedFile, bytes: Buffer): { typeName: string; body: Buffer } {
+export function messageIn(schema: ResolvedFile, bytes: Buffer): { typeName: string; body: Buffer } {
   const cursor = new Cursor(bytes)
   const named = messagesAt(schema, indexesAt(cursor))
   const body = bytes.subarray(cursor.at)
@@ -36,7 +36,7 @@ function indexesAt(cursor: Cursor): number[] {
   }
 }
 
-function messagesAt(schema: LinkedFile, indexes: readonly number[]): readonly string[] {
+function messagesAt(schema: ResolvedFile, indexes: readonly number[]): readonly string[] {
   const key = indexes.join()
   const known = knownNames.get(schema)?.get(key)
   if (known !== undefined) return known
@@ -46,7 +46,7 @@ function messagesAt(schema: LinkedFile, indexes: readonly number[]): readonly st
 }
 
 function messageAt(
-  { file, symbols, wrapped = file }: LinkedFile,
+  { file, symbols, wrapped = file }: ResolvedFile,
   indexes: readonly number[],
   countsEntries: boolean,
 ): string | undefined {

@@ -14,10 +14,10 @@ import {
   type Scope,
   type Symbols,
 } from './descriptor.ts'
-import { defaultLiteral } from './link.ts'
 import { quote } from './literals.ts'
 import type { Kind } from './names.ts'
 import { isMapEntry, printOptions } from './options.ts'
+import { defaultLiteral } from './resolve-names.ts'
 
 export function printFile(file: File, symbols: Symbols): string {
   const options = (kind: Kind, element: Element) => printOptions(symbols, kind, element).map(each => `option ${each};`)

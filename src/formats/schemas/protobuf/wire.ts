@@ -9,7 +9,12 @@ import type { Field, Symbols } from './descriptor.ts'
 import type { Value } from './literals.ts'
 
 const wireTypes: Readonly<Record<string, number>> = protobufjs.types.basic
-const [varint, fixed64, delimited, groupStart, groupEnd, fixed32] = [0, 1, 2, 3, 4, 5]
+const varint = 0
+const fixed64 = 1
+const delimited = 2
+const groupStart = 3
+const groupEnd = 4
+const fixed32 = 5
 /** How a field that the schema lacks is read, by wire type. */
 const unknownTypes = ['uint64', 'fixed64', 'bytes', 'bytes', undefined, 'fixed32']
 

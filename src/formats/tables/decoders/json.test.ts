@@ -3,7 +3,9 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { newestTable, type TestTable } from '../testing/table.ts'
 
-const [string, integer, number] = [{ type: 'string' }, { type: 'integer' }, { type: 'number' }]
+const string = { type: 'string' }
+const integer = { type: 'integer' }
+const number = { type: 'number' }
 const time = { type: 'string', format: 'date-time' }
 const note = { description: 'only a note' }
 const object = (properties: object) => ({ type: 'object', properties })
@@ -66,10 +68,8 @@ describe('a JSON number in an Iceberg table', () => {
 describe('a JSON property that another part of its schema only refines', () => {
   const payment = extended({ status: string, cents: integer }, { status: note, cents: { minimum: 1 } })
   const paid = '{"status":"paid","cents":250}'
-  const [asText, asValues] = [
-    { status: '"paid"', cents: '250' },
-    { status: 'paid', cents: 250n },
-  ]
+  const asText = { status: '"paid"', cents: '250' }
+  const asValues = { status: 'paid', cents: 250n }
 
   it('keeps its type', async () => {
     const table = newestTable()

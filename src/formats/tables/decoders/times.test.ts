@@ -4,7 +4,8 @@ import { describe, it } from 'node:test'
 import protobufjs from 'protobufjs'
 import { newestTable, recordOf, type TestTable } from '../testing/table.ts'
 
-const [first, last] = ['0001-01-01T00:00:00.000Z', '9999-12-31T23:59:59.999Z']
+const first = '0001-01-01T00:00:00.000Z'
+const last = '9999-12-31T23:59:59.999Z'
 const long = (value: bigint | number) => protobufjs.Writer.create().sint64(String(value)).finish()
 
 /** Each row's time or error, and whether the row has its value's bytes. */
@@ -111,7 +112,8 @@ describe('a binary time beyond the years 1 to 9999 in an Iceberg table', () => {
     const table = newestTable()
     const framed = debezium(table, 'int', 'Date')
     const values = [-2147472692, -2147472691, -622191234, -625821272, 2146033979].map(value => framed(long(value)))
-    const [end, start] = [['9999-12-31T00:00:00.000Z', true], clamped[1]]
+    const end = ['9999-12-31T00:00:00.000Z', true]
+    const start = clamped[1]
     assert.deepEqual(await timesOf(table, values, 86_400_000_000n), [end, start, end, start, end])
   })
 

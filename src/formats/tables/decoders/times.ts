@@ -5,8 +5,10 @@ type Row = Pick<RowFindings, 'hasMore'>
 
 const dayMs = 86_400_000
 /** The years 1 to 9999. One time beyond them makes Python's readers fail for the whole table. */
-const [firstDay, lastDay] = [-719_162, 2_932_896]
-const [firstMicros, lastMicros] = [-62_135_596_800_000_000n, 253_402_300_799_999_999n]
+const firstDay = -719_162
+const lastDay = 2_932_896
+const firstMicros = -62_135_596_800_000_000n
+const lastMicros = 253_402_300_799_999_999n
 
 export function clampedMicros<T extends number | bigint>(micros: T, row: Row): T | bigint {
   if (micros >= firstMicros && micros <= lastMicros) return micros
@@ -92,7 +94,8 @@ export class TimeZone {
   /** A time that the clocks skip or repeat has the offset from before that change, as in Java and Python. */
   offsetMsOf(localMs: number): number {
     const day = Math.floor(localMs / dayMs)
-    const [before, after] = [this.#atStartOf(day - 1), this.#atStartOf(day + 2)]
+    const before = this.#atStartOf(day - 1)
+    const after = this.#atStartOf(day + 2)
     if (before === after || this.#at(localMs - before) === before) return before
     return this.#at(localMs - after) === after ? after : before
   }

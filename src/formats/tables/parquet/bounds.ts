@@ -35,7 +35,8 @@ export class Bounds {
 
   /** Null if the column has no values or no safe bounds. Readers disagree on where NaN sorts. */
   get range(): readonly [lower: number | bigint | Buffer, upper: number | bigint | Buffer] | null {
-    const [lower, upper] = [this.#lower, this.#upper]
+    const lower = this.#lower
+    const upper = this.#upper
     if (lower === undefined || upper === undefined || this.nans > 0) return null
     // Some readers sort -0 before 0.
     if (!Buffer.isBuffer(upper)) return [lower === 0 ? -0 : lower, upper === 0 ? 0 : upper]
@@ -44,7 +45,8 @@ export class Bounds {
   }
 
   #includeTexts(values: Buffer): void {
-    let [least, greatest] = [0, 0]
+    let least = 0
+    let greatest = 0
     for (let at = 0; at < values.length; at += 4 + values.readUInt32LE(at)) {
       if (compareAt(values, at, greatest) > 0) greatest = at
       else if (compareAt(values, at, least) < 0) least = at

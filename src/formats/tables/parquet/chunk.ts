@@ -149,7 +149,8 @@ export function* pagesIn(
     const compressed = bytes.subarray(reader.offset, reader.offset + length)
     reader.offset += length
     if ((crc32(compressed) | 0) !== crc) throw new Error('a page of a data file has a wrong checksum')
-    const [repetitions, definitions] = [new Uint8Array(header.field_1), new Uint8Array(header.field_1)]
+    const repetitions = new Uint8Array(header.field_1)
+    const definitions = new Uint8Array(header.field_1)
     // One buffer holds the page. By default, zlib allocates small pieces and then a copy of them all.
     let rest: Buffer = zstdDecompressSync(compressed, { chunkSize: plainBytes + constants.Z_MIN_CHUNK })
     if (levels.repetition > 0) rest = readRuns(rest, repetitions)

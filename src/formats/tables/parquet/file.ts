@@ -79,7 +79,8 @@ export class ParquetFile {
   }
 
   get bytes(): number {
-    let [stored, plain] = [0, 0]
+    let stored = 0
+    let plain = 0
     for (const { chunk } of this.#leaves) {
       stored += chunk.pages.length + chunk.pendingBytes
       plain += chunk.uncompressedBytes
@@ -103,7 +104,8 @@ export class ParquetFile {
       const within = element.field_id === undefined ? ids : [...ids, element.field_id]
       for (const child of children) visit(child, levels, within)
       if (children.length > 0) return
-      const [type, now] = [typeOf(element), types.get(element.field_id!)]
+      const type = typeOf(element)
+      const now = types.get(element.field_id!)
       if (now === undefined || widerOf(type, now) !== now)
         throw new Error(`a data file has the column ${element.name}, which the table lacks`)
       const { data_page_offset: start, total_compressed_size: length } = chunks.next().value!.meta_data!
@@ -201,7 +203,8 @@ export function widerOf(first: string, second: string): string | null {
   const pair = [first, second].sort().join()
   if (pair === 'int,long') return 'long'
   if (pair === 'double,float') return 'double'
-  const [a, b] = [decimalOf(first), decimalOf(second)]
+  const a = decimalOf(first)
+  const b = decimalOf(second)
   if (a === null || a.scale !== b?.scale) return null
   return a.precision > b.precision ? first : second
 }

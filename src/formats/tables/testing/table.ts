@@ -34,7 +34,8 @@ export class TestTable {
     name = 'Row',
   ): (value: object) => Buffer {
     const schema = recordOf(name, fields, aliases)
-    const [framed, type] = [this.register('AVRO', schema), avsc.Type.forSchema(schema as avsc.Schema)]
+    const framed = this.register('AVRO', schema)
+    const type = avsc.Type.forSchema(schema as avsc.Schema)
     return value => framed(type.toBuffer(value))
   }
 

@@ -209,7 +209,8 @@ export class History {
 
   async #inventory(node: number, backup: Backup) {
     const find = (segment: SegmentId) => {
-      const [held, nextOffset] = [this.#heldAt(node, segment), this.#endAt(node, segment) ?? 0]
+      const held = this.#heldAt(node, segment)
+      const nextOffset = this.#endAt(node, segment) ?? 0
       const isOpen = (at: number) =>
         this.log[at]?.kind === 'aborted' && !(this.#markerOf(at) > 0 && this.#markerOf(at) < nextOffset)
       const transactions = async () => ({ open: range(0, nextOffset).filter(isOpen) })

@@ -212,7 +212,8 @@ export const accessRoutes: Routes = {
 
 async function listSessions({ gateway, caller, broker }: CallerView, { query }: ReadCall): Promise<SessionList> {
   const { q, ...page } = query
-  const [text, ask] = [filterIn(q), parsePageParams(page)]
+  const text = filterIn(q)
+  const ask = parsePageParams(page)
   const call = { gateway: gateway(), caller, sessions: broker().sessions }
   const { users, unreached } = orThrow(await sessionAdmin.listSessions(call))
   const found = users.filter(({ name, displayName }) => `${name}\n${displayName ?? ''}`.toLowerCase().includes(text))
@@ -235,7 +236,8 @@ async function endSessions(call: WriteCall): Promise<Reply> {
 
 async function listUsers({ gateway }: CallerView, { query }: ReadCall): Promise<UserList> {
   const { q, ...page } = query
-  const [text, ask] = [filterIn(q), parsePageParams(page)]
+  const text = filterIn(q)
+  const ask = parsePageParams(page)
   const { users, otherSupers } = orThrow(await admin.listUsers(gateway()))
   const found = users.filter(({ name }) => name.toLowerCase().includes(text))
   const { items, next } = pageByName(found, ({ name }) => name, ask)
@@ -292,7 +294,8 @@ function passwordIn({ caller }: WriteCall, value: unknown): string {
 async function listAcls({ gateway }: CallerView, { query }: ReadCall): Promise<AclList> {
   const { q, principal, appliesTo, ...page } = query
   const user = appliesTo === undefined ? undefined : principalIn(appliesTo, 'appliesTo')
-  const [text, ask] = [filterIn(q), parsePageParams(page)]
+  const text = filterIn(q)
+  const ask = parsePageParams(page)
   const { acls, isOn, isOpenWithoutAcls, hasSharedListener, known } = orThrow(await admin.listAcls(gateway(), user))
   const has = (name: string) => name.toLowerCase().includes(text)
   const wanted = principal === undefined ? null : storedPrincipals(textIn(principal, 'principal'))

@@ -2,7 +2,7 @@
 
 import { isDiskless, type Segment } from '../../../chain/segment.ts'
 import { placeOf } from '../../../engine/api/segment-place.ts'
-import type { PartitionStore } from '../../../engine/api/storage.ts'
+import type { PartitionApi } from '../../../engine/api/storage.ts'
 import type { Engine } from '../../../engine/engine.ts'
 import { isKnown, type PartitionView } from '../../../services/gateway/leader-offsets.ts'
 import { HttpProblem } from '../problem.ts'
@@ -16,7 +16,7 @@ export const chainBounds = { limit: 24, limitMax: 200, segments: 40, segmentsMax
 
 interface Row {
   readonly topic: string
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
 }
 
 export async function describeChain(seen: CallerView, { query }: ReadCall): Promise<Chain> {

@@ -77,7 +77,8 @@ async function problemsOfTopics(engine: Engine, topics: readonly Topic[]): Promi
 export async function describeHistory(seen: CallerView, { query }: ReadCall): Promise<History> {
   const { topic } = parametersIn(query, ['topic'])
   const topics = selectTopics(seen, topic)
-  const [engine, gateway] = [seen.engine(), seen.gateway()]
+  const engine = seen.engine()
+  const gateway = seen.gateway()
   // Only a caller who may describe the cluster and all topics gets cluster-wide totals. These include deleted topics,
   // which ACLs may have hidden from other callers.
   const seesAll =

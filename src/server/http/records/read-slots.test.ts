@@ -12,7 +12,8 @@ test('HTTP record reads beyond the concurrency limit wait in order, and new ones
       started.push(i)
       return ends[i]!.promise
     }, isAdmitted)
-  const [first, ...others] = [run(0), run(1), run(2), run(3, true)]
+  const first = run(0)
+  const others = [run(1), run(2), run(3, true)]
   await assert.rejects(run(4), /too many requests/)
   assert.deepEqual(started, [0, 1])
   ends[0]!.reject(new Error('failed'))

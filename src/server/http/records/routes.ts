@@ -184,8 +184,15 @@ async function exportRecords(seen: CallerView, { params, query, signal }: ReadCa
 async function searchRefusal(gateway: Gateway, topic: string, search: Search | null): Promise<Refused | null> {
   if (search?.isPattern !== true || gateway.readable(topic).error !== 'NONE') return null
   const done = await gateway.scanRecords({
-    ...{ batches: new Uint8Array(), transactions: new Map(), from: 0, to: 0, isBackward: false },
-    ...{ filter: { search, hidesAborted: false }, output: { as: 'key' }, recordsMax: 1, bytesMax: 1 },
+    batches: new Uint8Array(),
+    transactions: new Map(),
+    from: 0,
+    to: 0,
+    isBackward: false,
+    filter: { search, hidesAborted: false },
+    output: { as: 'key' },
+    recordsMax: 1,
+    bytesMax: 1,
   })
   if (done.error !== 'NONE') return done
   return 'refusal' in done.scanned ? { error: 'INVALID_REGULAR_EXPRESSION', message: done.scanned.refusal } : null

@@ -384,7 +384,8 @@ async function removeTopic({ gateway, name, body }: WriteCall): Promise<Reply> {
 
 async function grow({ gateway, name, body }: WriteCall): Promise<Reply> {
   const given = objectIn(body, 'the body', ['id', 'count'])
-  const [topic, count] = [topicIn(name, given.id), wholeIn(given.count, 'count', 1, int32Max)]
+  const topic = topicIn(name, given.id)
+  const count = wholeIn(given.count, 'count', 1, int32Max)
   await carryOut(gateway, context => growTopic(context, topic, count))
   return { status: 200, body: {}, logged: { partitions: count } }
 }

@@ -63,7 +63,8 @@ export function lagDepsOf(seen: CallerView): LagDeps {
 
 export async function listTopics(seen: CallerView, given: Query): Promise<TopicSummaries> {
   const query = parametersIn(given, ['contains', 'internal', 'sort', 'recent', 'skip', 'limit'])
-  const [window, order] = [windowIn(query), choiceIn(query.sort, 'sort', topicOrders)]
+  const window = windowIn(query)
+  const order = choiceIn(query.sort, 'sort', topicOrders)
   const withInternal = flagIn(query.internal, 'internal')
   const matches = matcherOf(query.contains)
   const all = seen
@@ -134,7 +135,8 @@ export async function listPartitions(seen: CallerView, name: string, query: Quer
 
 export async function listGroups(seen: CallerView, given: Query): Promise<GroupSummaries> {
   const query = parametersIn(given, ['contains', 'kind', 'topic', 'sort', 'recent', 'skip', 'limit'])
-  const [window, order] = [windowIn(query), choiceIn(query.sort, 'sort', groupOrders)]
+  const window = windowIn(query)
+  const order = choiceIn(query.sort, 'sort', groupOrders)
   const kind = choiceIn(query.kind, 'kind', groupKinds)
   const matches = matcherOf(query.contains)
   const { isComplete, groups } = await seen.see().allGroups()
@@ -193,7 +195,8 @@ export async function describeGroup(seen: CallerView, id: string): Promise<Group
 
 export async function listSchedules(seen: CallerView, given: Query): Promise<ScheduleList> {
   const query = parametersIn(given, ['contains', 'topic', 'skip', 'limit'])
-  const [window, matches] = [windowIn(query), matcherOf(query.contains)]
+  const window = windowIn(query)
+  const matches = matcherOf(query.contains)
   const gateway = seen.gateway()
   const all = (await resultOf(gateway.schedules.list(query.topic))).schedules.filter(({ name }) => matches(name))
   const mayRemove = (topic: string) => gateway.permits(accessRules.produce, topic)

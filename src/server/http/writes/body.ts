@@ -94,7 +94,11 @@ export function parseBody(bytes: Buffer): unknown {
   }
 }
 
-const [quote, backslash, comma, bracket, brace] = [0x22, 0x5c, 0x2c, 0x5b, 0x7b]
+const quote = 0x22
+const backslash = 0x5c
+const comma = 0x2c
+const bracket = 0x5b
+const brace = 0x7b
 
 /** Estimates the number of JSON values by counting commas and opening brackets outside strings. */
 function countValues(bytes: Buffer): number {

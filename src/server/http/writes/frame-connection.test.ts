@@ -111,7 +111,8 @@ describe("a queue client's connection in the binary frame protocol", () => {
       exchange.respond({ ...ok, body: ['x'.repeat(1 << 20)], onUnsent: () => givenBack++ })
     // Except on Linux, responses go through Node's stream, which reports what the kernel took one tick later.
     await new Promise(resolve => process.nextTick(resolve))
-    const [held, atOnce] = [end.limits.responses.usedBytes >> 20, givenBack]
+    const held = end.limits.responses.usedBytes >> 20
+    const atOnce = givenBack
     assert.ok(held >= 4 && held <= 6 && atOnce > 0, `${held} MiB are held, and ${atOnce} takes were given back`)
     end.arrive(frames(1))
     assert.equal(end.socket.isPaused(), true)

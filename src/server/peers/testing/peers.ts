@@ -178,7 +178,8 @@ export class PeerCluster {
 
   /** Exchanges the addresses of two nodes that have not started. Only nodes that start from now on know that. */
   swap(a: number, b: number): void {
-    const [first, second] = [this.#addressOf(a), this.#addressOf(b)]
+    const first = this.#addressOf(a)
+    const second = this.#addressOf(b)
     this.#addresses[this.#addresses.indexOf(first)] = { ...second, nodeId: first.nodeId }
     this.#addresses[this.#addresses.indexOf(second)] = { ...first, nodeId: second.nodeId }
     const keepers = [this.#keepers.get(a), this.#keepers.get(b)] as [net.Server, net.Server]

@@ -3,7 +3,7 @@
  * does not respond.
  */
 import { topicIdText } from '../../../base/ids.ts'
-import type { PartitionStore, Storage, Topic } from '../../../engine/api/storage.ts'
+import type { PartitionApi, Storage, Topic } from '../../../engine/api/storage.ts'
 import { isKnown, type PartitionView } from '../leader-offsets.ts'
 import type { BrokerOverview } from '../overview.ts'
 import type { PartitionSummary, TopicSize } from './types.ts'
@@ -14,14 +14,11 @@ export interface ExtentDeps {
 }
 
 /** The leader's view of each partition. Omits partitions whose leader is missing or did not respond. */
-export type Extents = ReadonlyMap<PartitionStore, PartitionView>
+export type Extents = ReadonlyMap<PartitionApi, PartitionView>
 
-export async function extentsOf(
-  { overview, node }: ExtentDeps,
-  partitions: readonly PartitionStore[],
-): Promise<Extents> {
+export async function extentsOf({ overview, node }: ExtentDeps, partitions: readonly PartitionApi[]): Promise<Extents> {
   const views = await overview.partitions(partitions)
-  const extents = new Map<PartitionStore, PartitionView>()
+  const extents = new Map<PartitionApi, PartitionView>()
   for (const [i, partition] of partitions.entries()) {
     const view = views[i] ?? partition
     if (isKnown(node, partition, view)) extents.set(partition, view)
@@ -48,7 +45,7 @@ export function sizeOf(topic: Topic, extents: Extents): TopicSize {
   }
 }
 
-export function summaryOf(partition: PartitionStore, extents: Extents): PartitionSummary {
+export function summaryOf(partition: PartitionApi, extents: Extents): PartitionSummary {
   const { index, leader, replicas, inSyncReplicas } = partition
   const view = extents.get(partition)
   return {

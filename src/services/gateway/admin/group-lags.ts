@@ -7,7 +7,7 @@ import { forEachConcurrently } from '../../../base/concurrently.ts'
 import type { LookupBudget } from '../../../broker/records/record-timestamp-cache.ts'
 import type { DescribedGroup, ListedGroup } from '../../../coordinator/groups/model/requests.ts'
 import type { Done } from '../../../engine/api/refusals.ts'
-import type { PartitionStore } from '../../../engine/api/storage.ts'
+import type { PartitionApi } from '../../../engine/api/storage.ts'
 import type { Clock } from '../../../io/clock.ts'
 import { nextTurn } from '../../../io/turns.ts'
 import { within } from '../../../io/waits.ts'
@@ -107,7 +107,7 @@ async function report(deps: LagDeps, groupId: string, lookups: LookupBudget): Pr
     .flatMap(({ topic, partitions }) => partitions.map(partition => ({ topic, partition })))
   const byTopic = Map.groupBy([...view.offsets, ...(counted?.partitions ?? []), ...assigned], ({ topic }) => topic)
   const withoutCommit = partitionsWithoutCommit(overview, view)
-  const partitions = new Map<string, readonly PartitionStore[]>()
+  const partitions = new Map<string, readonly PartitionApi[]>()
   for (const name of [...byTopic.keys()].sort()) {
     const indexes = new Set(byTopic.get(name)?.map(({ partition }) => partition))
     for (const { index } of withoutCommit.get(name) ?? []) indexes.add(index)
@@ -143,18 +143,18 @@ function positionsOf({ view, queues, partitions, withoutCommit }: Reported, exte
     const queue = queueOf.get(topic)
     const offsets = new Map(committed.get(topic)?.map(one => [one.partition, one]))
     const lacking = new Set(withoutCommit.get(topic))
-    const positions = used.map((store): Position => {
-      const extent = extents.get(store)
+    const positions = used.map((log): Position => {
+      const extent = extents.get(log)
       const place = {
-        partition: store.index,
+        partition: log.index,
         start: extent?.logStartOffset ?? null,
         end: extent?.highWatermark ?? null,
-        recordsWithoutCommit: lacking.has(store) ? recordsIn([store], extents) : 0,
+        recordsWithoutCommit: lacking.has(log) ? recordsIn([log], extents) : 0,
       }
-      const counts = queue?.partitions[store.index]
+      const counts = queue?.partitions[log.index]
       if (counts !== undefined)
         return { ...place, offset: counts.startOffset, jobs: jobsOf([counts]), ...queueLag(counts) }
-      const { offset = null, lagSeconds = null } = offsets.get(store.index) ?? {}
+      const { offset = null, lagSeconds = null } = offsets.get(log.index) ?? {}
       if (offset === null || extent === undefined) return { ...place, offset, jobs: null, ...unknownLag }
       // Unlike in Kafka's tools, deleted records do not count: the group will never get them.
       const lag = lagIn(extent, offset, 'withoutDeleted')

@@ -5,7 +5,7 @@
 
 import type { RequestContext } from '../../../broker/request/context.ts'
 import type { Done } from '../../../engine/api/refusals.ts'
-import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../../engine/api/storage.ts'
 import { type ExactQuery, listedOffsets } from '../offsets.ts'
 import { errorOf } from '../requests.ts'
 import { clamped, targetOffset } from './target-offset.ts'
@@ -42,7 +42,9 @@ export async function locate(
   ])
   const located: Located[] = []
   for (const { index: partition } of found.partitions) {
-    const [start, end, timed] = [starts.get(partition), ends.get(partition), atTime?.get(partition)]
+    const start = starts.get(partition)
+    const end = ends.get(partition)
+    const timed = atTime?.get(partition)
     if (start === undefined || end === undefined || (atTime !== null && timed === undefined)) {
       return { error: 'LEADER_NOT_AVAILABLE', message: `The leader of ${topic.name}-${partition} does not respond.` }
     }
@@ -55,7 +57,7 @@ export async function locate(
 export function partitionsAt(
   { name, partitions }: Topic,
   indexes: readonly number[] | undefined,
-): Done<{ readonly partitions: readonly PartitionStore[] }> {
+): Done<{ readonly partitions: readonly PartitionApi[] }> {
   if (indexes === undefined) return { error: 'NONE', partitions }
   const missing = indexes.find(index => partitions[index] === undefined)
   if (missing !== undefined)
@@ -69,7 +71,7 @@ export function partitionsAt(
 async function knownOffsets(
   context: RequestContext,
   topic: Topic,
-  partitions: readonly PartitionStore[],
+  partitions: readonly PartitionApi[],
   at: ExactQuery,
 ): Promise<ReadonlyMap<number, number>> {
   const results = await listedOffsets(context, topic, partitions, at)

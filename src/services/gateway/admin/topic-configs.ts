@@ -11,7 +11,7 @@ import { type ConfigSource, describeTopicConfigs } from '../../../broker/admin/d
 import { alterIncrementally } from '../../../broker/handlers/incremental-alter-configs.ts'
 import type { RequestContext } from '../../../broker/request/context.ts'
 import { storageNodeCount } from '../../../broker/request/replica-placement.ts'
-import { topicDefinition } from '../../../config/configs.ts'
+import { topicDefinition } from '../../../config/config-definitions.ts'
 import type { Done } from '../../../engine/api/refusals.ts'
 import { done, outcomeOf, outdated, refuseStale, type SeenTopic, topicFor } from '../requests.ts'
 import type { ConfigChange, ShownConfig, TopicConfigs } from './types.ts'

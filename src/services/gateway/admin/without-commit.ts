@@ -2,13 +2,13 @@
  * The partitions of a group's topics in which it has never committed. They have no lag, because a consumer may start at
  * either end of the log. But one that fails on a partition's first record never commits, so their records are reported.
  */
-import type { PartitionStore } from '../../../engine/api/storage.ts'
+import type { PartitionApi } from '../../../engine/api/storage.ts'
 import { consumerAssignment } from '../../../wire/groups/consumer-protocol.ts'
 import type { GroupView } from '../group-view.ts'
 import type { BrokerOverview } from '../overview.ts'
 import { type Extents, sumOf } from './extents.ts'
 
-export type ByTopic = ReadonlyMap<string, readonly PartitionStore[]>
+export type ByTopic = ReadonlyMap<string, readonly PartitionApi[]>
 
 /**
  * Covers the topics in which the group has an offset or an assignment, and omits those without such a partition. A
@@ -16,7 +16,7 @@ export type ByTopic = ReadonlyMap<string, readonly PartitionStore[]>
  */
 export function partitionsWithoutCommit(overview: BrokerOverview, { described, offsets, leftOut }: GroupView): ByTopic {
   const { type = 'classic', protocolType, members } = described
-  const found = new Map<string, readonly PartitionStore[]>()
+  const found = new Map<string, readonly PartitionApi[]>()
   if (type === 'share' || leftOut > 0) return found
   const consumers = type !== 'classic' || protocolType === 'consumer' ? members : []
   const assigned = consumers.flatMap(({ assignment }) => consumerAssignment(assignment) ?? [])
@@ -30,7 +30,7 @@ export function partitionsWithoutCommit(overview: BrokerOverview, { described, o
 }
 
 /** Null if the leader of one of the partitions did not respond. */
-export function recordsIn(partitions: readonly PartitionStore[], extents: Extents): number | null {
+export function recordsIn(partitions: readonly PartitionApi[], extents: Extents): number | null {
   const views = partitions.map(partition => extents.get(partition))
   return sumOf(views.map(view => (view === undefined ? null : view.highWatermark - view.logStartOffset)))
 }

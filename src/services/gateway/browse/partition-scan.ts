@@ -64,7 +64,8 @@ export class PartitionScan {
     if (read.error === 'OFFSET_OUT_OF_RANGE') return this.#followTrim(read)
     if (read.error !== 'NONE') return read
     const { bytes: batches, transactions, base: from, end: to } = read
-    const [isBackward, schemas] = [this.#isBackward, this.#schemas.known]
+    const isBackward = this.#isBackward
+    const schemas = this.#schemas.known
     const done = await this.#source.gateway.scanRecords({
       ...step,
       batches,
@@ -98,7 +99,8 @@ export class PartitionScan {
   }
 
   async #readBackward(): Promise<Done<StoredBatches>> {
-    const [to, stepBytes] = [this.#position, this.#stepBytes]
+    const to = this.#position
+    const stepBytes = this.#stepBytes
     const bytesMax = Math.ceil(stepBytes * 1.5)
     const backBy = (offsets: number) => Math.max(to - Math.max(Math.floor(offsets), 1), this.#start)
     let from = backBy(stepBytes * this.#offsetsPerByte)
@@ -110,16 +112,23 @@ export class PartitionScan {
       const read = await readStored(this.#source, at, Math.min(expectedBytes, bytesMax))
       if (read.error !== 'NONE') return read
       // Compaction replaced the batches between two reads, so the reads overlap. Keep only the newer one.
-      if (reads.length > 0 && read.base < at) [from, reads, bytes] = [at, [], 0]
+      if (reads.length > 0 && read.base < at) {
+        from = at
+        reads = []
+        bytes = 0
+      }
       reads.push(read)
       bytes += read.bytes.length
       at = read.end
       if (at >= to || bytes < bytesMax) continue
       // The records are larger than estimated, so start again closer to `to`.
       from = Math.max(at, backBy((stepBytes * (at - from)) / bytes))
-      ;[at, reads, bytes] = [from, [], 0]
+      at = from
+      reads = []
+      bytes = 0
     }
-    const [first, last] = [reads[0] as StoredBatches, reads.at(-1) as StoredBatches]
+    const first = reads[0] as StoredBatches
+    const last = reads.at(-1) as StoredBatches
     const base = Math.max(Math.min(first.base, from), this.#start)
     // If compaction left no records in this range, make the next step go back much further.
     const isEmpty = first.base >= to

@@ -1,7 +1,7 @@
 /** The records of a topic that a client asks to browse, and the resulting start position in each partition. */
 import { forEachConcurrently } from '../../../base/concurrently.ts'
 import type { Done, Refused } from '../../../engine/api/refusals.ts'
-import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../../engine/api/storage.ts'
 import type { RecordFilter } from '../../../io/record-scan.ts'
 import type { Gateway } from '../gateway.ts'
 import type { PartitionView } from '../leader-offsets.ts'
@@ -55,7 +55,7 @@ export async function placesOf(
   const missing = selection.partitions?.find(index => index >= count)
   if (missing !== undefined)
     return invalid(`The topic ${topic.name} has no partition ${missing}; its last is ${count - 1}.`)
-  const partitions = selection.partitions?.map(index => topic.partitions[index] as PartitionStore) ?? topic.partitions
+  const partitions = selection.partitions?.map(index => topic.partitions[index] as PartitionApi) ?? topic.partitions
   if (partitions.length > partitionsMax) {
     return invalid(
       `One request reads ${partitionsMax} partitions at most. Select some, as in partitions=0-${partitionsMax - 1}.`,
@@ -92,14 +92,14 @@ export async function placesOf(
 
 const invalid = (message: string): Refused => ({ error: 'INVALID_REQUEST', message })
 
-async function rangesOf(gateway: Gateway, topic: Topic, partitions: readonly PartitionStore[], signal: AbortSignal) {
+async function rangesOf(gateway: Gateway, topic: Topic, partitions: readonly PartitionApi[], signal: AbortSignal) {
   const places = (await gateway.views(partitions)).map((view): PartitionPosition => {
     const source = { gateway, topic: topic.name, partition: view.index, signal }
     const range = { start: view.logStartOffset, end: view.highWatermark, bytes: view.storedBytes }
     return { source, view, range, position: range.start, problem: null }
   })
   await forEachConcurrently(Math.min(lookupsAtOnce, places.length), places.entries(), async ([i, place]) => {
-    const partition = partitions[i] as PartitionStore
+    const partition = partitions[i] as PartitionApi
     // Nothing more is needed if another node's leader supplied the view, or if this node leads. Otherwise the leader
     // did not respond, so request the offset range again.
     if (place.view !== partition || gateway.marksHere(topic, partition) !== null) return

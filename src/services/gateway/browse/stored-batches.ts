@@ -77,7 +77,8 @@ async function readOnce(
   // Charge the quota for all bytes read: a search reads far more than it returns, and all of it loads the disk and the
   // network between nodes.
   gateway.charge('consumer_byte_rate', bytes.length)
-  let [base, end] = [from, from]
+  let base = from
+  let end = from
   for (const [header, at] of batchesIn(bytes)) {
     if (at === 0) base = header.baseOffset
     end = header.baseOffset + header.lastOffsetDelta + 1

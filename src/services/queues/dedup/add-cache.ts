@@ -5,18 +5,18 @@
 import { TidelogError } from '../../../base/errors.ts'
 import type { IndexedRecordBatch } from '../../../broker/queues/queue-batch.ts'
 import type { LinkState, TopicLink } from '../../../config/topic-link.ts'
-import type { PartitionStore, Storage } from '../../../engine/api/storage.ts'
+import type { PartitionApi, Storage } from '../../../engine/api/storage.ts'
 import type { Clock } from '../../../io/clock.ts'
 import type { Compute } from '../../../io/compute.ts'
 import { addedBatches } from './added-batches.ts'
-import type { IdTable } from './id-table.ts'
+import type { IdMap } from './id-map.ts'
 import { idKeyIn, type Mark, markIn, ruleIn } from './marks.ts'
 
 export interface AddCacheDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly compute: Compute
-  readonly ids: IdTable
+  readonly ids: IdMap
   /** Whether the node has capacity for an id that is in the log already. */
   readonly mayLoadId: () => boolean
   /** Called with the size of each batch's entry, so that the node can bound their sum. */
@@ -30,7 +30,7 @@ export interface StoredBatch {
   readonly indexes: string
 }
 
-class Generation {
+class Period {
   readonly batches = new Map<string, StoredBatch[]>()
   newestMs = Number.NEGATIVE_INFINITY
 }
@@ -38,7 +38,7 @@ class Generation {
 const entryBytes = 256
 
 export class AddCache {
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   readonly owner: number
   readonly clock: Clock
   readonly compute: Compute
@@ -46,14 +46,14 @@ export class AddCache {
   readonly #leaderEpoch: number
   readonly #windowMs: number | undefined
   readonly #linkState: LinkState | undefined
-  #young = new Generation()
-  #old = new Generation()
-  /** The generations have every batch whose timestamp is at least `#readSinceMs` and above `#forgottenMs`. */
+  #young = new Period()
+  #old = new Period()
+  /** The periods have every batch whose timestamp is at least `#readSinceMs` and above `#forgottenMs`. */
   #readSinceMs = Number.POSITIVE_INFINITY
   #forgottenMs = Number.NEGATIVE_INFINITY
   /** Counts the appends with an unknown outcome. A search proves nothing about those that end after it began. */
   #unknownOutcomes = 0
-  /** The table has all ids if this equals `#unknownOutcomes`. Otherwise it has those below `#idsReadTo`. */
+  /** The map has all ids if this equals `#unknownOutcomes`. Otherwise it has those below `#idsReadTo`. */
   #unknownOutcomesOfIds = -1
   #idsReadTo = 0
   /** Searches run one at a time, because the first usually reads what the others need. */
@@ -61,7 +61,7 @@ export class AddCache {
   #loading: Promise<unknown> = Promise.resolve()
   #isRetired = false
 
-  constructor(deps: AddCacheDeps, partition: PartitionStore, owner: number) {
+  constructor(deps: AddCacheDeps, partition: PartitionApi, owner: number) {
     this.#deps = deps
     this.clock = deps.clock
     this.compute = deps.compute
@@ -103,7 +103,7 @@ export class AddCache {
     return search
   }
 
-  /** Resolves when the node's table has this partition's ids, from all appends that ended before the call. */
+  /** Resolves when the node's map has this partition's ids, from all appends that ended before the call. */
   async loadIds(): Promise<void> {
     if (this.#unknownOutcomesOfIds === this.#unknownOutcomes) return
     const load = this.#loading.then(() => this.#loadIds())
@@ -138,7 +138,7 @@ export class AddCache {
   age(): void {
     this.#forgottenMs = Math.max(this.#forgottenMs, this.#old.newestMs)
     this.#old = this.#young
-    this.#young = new Generation()
+    this.#young = new Period()
   }
 
   #remembered(token: string, sinceMs: number): readonly StoredBatch[] | null {
@@ -186,16 +186,12 @@ export class AddCache {
 }
 
 /** An id counts only in a batch that was added here. Compaction may have removed the record with the mark. */
-export function hasOwnIds(partition: PartitionStore, link: TopicLink | undefined, batch: IndexedRecordBatch): boolean {
+export function hasOwnIds(partition: PartitionApi, link: TopicLink | undefined, batch: IndexedRecordBatch): boolean {
   return batch.isSparse || markOf(partition, link, batch) !== null
 }
 
 /** A batch that a link has copied was added at the source, so its mark names the source's topic. */
-function markOf(
-  { topicId, index }: PartitionStore,
-  link: TopicLink | undefined,
-  batch: IndexedRecordBatch,
-): Mark | null {
+function markOf({ topicId, index }: PartitionApi, link: TopicLink | undefined, batch: IndexedRecordBatch): Mark | null {
   const isCopy = link !== undefined && batch.first < (link.ends.get(index)?.offset ?? 0)
   const first = batch.record(batch.first, true)
   return markIn(topicId, first) ?? (isCopy ? markIn(link.topicId, first) : null)

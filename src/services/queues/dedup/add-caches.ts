@@ -3,27 +3,27 @@
 import type { TopicId } from '../../../base/ids.ts'
 import { withinBudget } from '../../../base/memory-budget.ts'
 import type { BrokerConfigs } from '../../../config/configs.ts'
-import type { PartitionStore, Storage } from '../../../engine/api/storage.ts'
+import type { PartitionApi, Storage } from '../../../engine/api/storage.ts'
 import type { Clock } from '../../../io/clock.ts'
 import type { Compute } from '../../../io/compute.ts'
 import { ServiceLifetime } from '../../../io/lifetime.ts'
 import type { RecordPlace } from '../../gateway/add-records.ts'
 import { AddCache, type AddCacheDeps } from './add-cache.ts'
-import { IdTable } from './id-table.ts'
+import { IdMap } from './id-map.ts'
 
 export interface AddCachesDeps {
   readonly storage: Storage
   readonly clock: Clock
   readonly compute: Compute
   readonly configs: BrokerConfigs
-  /** Overrides the size of a generation of requests, for tests. */
+  /** Overrides the size of a period of requests, for tests. */
   readonly requestBytesMax?: number | undefined
 }
 
-/** Requests are remembered in two generations. One ends at this size or age. */
-const generationBytesMax = 8 << 20
-const generationMs = 64_000
-/** Each tick sweeps a few of the table's shards, and all of them in a generation's time. */
+/** Requests are remembered in two periods. One ends at this size or age. */
+const periodBytesMax = 8 << 20
+const periodMs = 64_000
+/** Each tick sweeps a few of the map's shards, and all of them in a period's time. */
 const tickMs = 1_000
 const shards = 256
 /** A node that takes over partitions loads their ids even beyond its limit, up to this multiple of it. */
@@ -35,9 +35,9 @@ export class AddCaches {
   readonly #lifetime: ServiceLifetime
   readonly #deps: AddCachesDeps
   readonly #shared: AddCacheDeps
-  readonly #byPartition = new Map<PartitionStore, AddCache>()
+  readonly #byPartition = new Map<PartitionApi, AddCache>()
   readonly #byOwner = new Map<number, AddCache>()
-  readonly #ids = new IdTable(this.#byOwner)
+  readonly #ids = new IdMap(this.#byOwner)
   #lastOwner = 0
   #youngBytes = 0
   #oldBytes = 0
@@ -54,7 +54,7 @@ export class AddCaches {
       mayLoadId: () => this.#hasCapacity(1, takeoverFactor * this.idsMax),
       onNoted: bytes => {
         this.#youngBytes += bytes
-        if (this.#youngBytes > (deps.requestBytesMax ?? withinBudget('gateway', generationBytesMax))) this.#age()
+        if (this.#youngBytes > (deps.requestBytesMax ?? withinBudget('gateway', periodBytesMax))) this.#age()
       },
     }
   }
@@ -79,7 +79,7 @@ export class AddCaches {
   }
 
   /** Passes an append's unknown outcome to whichever cache the partition has by now. */
-  noteUnknownOutcome(partition: PartitionStore, from: number): void {
+  noteUnknownOutcome(partition: PartitionApi, from: number): void {
     this.#byPartition.get(partition)?.noteUnknownOutcome(from)
   }
 
@@ -122,7 +122,7 @@ export class AddCaches {
 
   #arm(): void {
     this.#lifetime.schedule(tickMs, () => {
-      const count = (shards * tickMs) / generationMs
+      const count = (shards * tickMs) / periodMs
       this.#sweep(count)
       if (this.#nextShard < count) this.#age()
       if (this.#ids.size + this.#youngBytes + this.#oldBytes > 0) this.#arm()

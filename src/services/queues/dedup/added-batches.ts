@@ -3,14 +3,14 @@
 import { TidelogError } from '../../../base/errors.ts'
 import type { Offset } from '../../../base/ids.ts'
 import { IndexedRecordBatch } from '../../../broker/queues/queue-batch.ts'
-import type { PartitionStore } from '../../../engine/api/storage.ts'
+import type { PartitionApi } from '../../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'
 import type { Compute } from '../../../io/compute.ts'
 import type { Range } from '../../../queues/types.ts'
 import { type BatchHeader, batchHeaderBytes, readBatchHeader } from '../../../wire/record-batch.ts'
 
 export interface BatchSearch {
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   readonly clock: Clock
   readonly compute: Compute
   /** The search fails as soon as this is false. */

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { numbered, ok, QueueWorld, topic, valuesOf, watched } from '../../../broker/queues/testing/queue-world.ts'
 import { movedAway } from '../../../broker/testing/test-storage.ts'
 import type { AddedRecord, Once } from '../../gateway/add-records.ts'
-import { IdTable, idKeyBytes } from './id-table.ts'
+import { IdMap, idKeyBytes } from './id-map.ts'
 import { findAddedApi } from './messages.ts'
 
 const three = { nodes: 3, partitions: 3 }
@@ -171,14 +171,14 @@ test('a request to add jobs is refused entirely if one job id is invalid or exce
 })
 
 test('a million job ids take less than 64 MB of memory, and none once they have expired', () => {
-  const table = new IdTable(new Set([1]))
+  const map = new IdMap(new Set([1]))
   const count = 1_000_000
   const keys = randomBytes(count + idKeyBytes).toString('latin1')
   const keyOf = (i: number) => keys.slice(i, i + idKeyBytes)
-  for (let offset = 0; offset < count; offset++) table.set(keyOf(offset), { owner: 1, offset, expiresMs: 1 }, 0)
-  assert.equal(table.size, count)
-  assert.ok(table.bytes <= 52_000_000, `${table.bytes} bytes`)
-  for (let offset = 0; offset < count; offset += 997) assert.equal(table.get(keyOf(offset), 0)?.offset, offset)
-  for (let shard = 0; shard < 256; shard++) table.sweep(shard, 1)
-  assert.deepEqual([table.size, table.bytes], [0, 0])
+  for (let offset = 0; offset < count; offset++) map.set(keyOf(offset), { owner: 1, offset, expiresMs: 1 }, 0)
+  assert.equal(map.size, count)
+  assert.ok(map.bytes <= 52_000_000, `${map.bytes} bytes`)
+  for (let offset = 0; offset < count; offset += 997) assert.equal(map.get(keyOf(offset), 0)?.offset, offset)
+  for (let shard = 0; shard < 256; shard++) map.sweep(shard, 1)
+  assert.deepEqual([map.size, map.bytes], [0, 0])
 })

@@ -156,7 +156,8 @@ export class DeduplicatingLeader {
     const indexes = indexesIn(request.indexes, readBatchHeader(batch).recordCount)
     const records = hasIds ? recordsOf(batch) : []
     const idKeys = records.map(record => idKeyIn(topicId, record))
-    const [places, stored] = [indexes.map(() => null), records.map(() => true)]
+    const places = indexes.map(() => null)
+    const stored = records.map(() => true)
     const attempt: Attempt = { request, indexes, idKeys, rules: records.map(ruleIn), places, stored }
     const keys = [`${topicId} ${partition} ${token}`, ...idKeys.filter(key => key !== null)]
     for (;;) {

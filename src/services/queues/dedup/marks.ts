@@ -13,7 +13,7 @@ import type { RecordPlace } from '../../gateway/add-records.ts'
 import { bytesToJson } from '../../gateway/json-bytes.ts'
 import type { NewRecord } from '../../gateway/new-records.ts'
 import type { IdRule } from '../model/found-job.ts'
-import { idKeyBytes } from './id-table.ts'
+import { idKeyBytes } from './id-map.ts'
 
 export const addHeader = 'tidelog-add'
 export { idHeader }
@@ -75,7 +75,7 @@ export function contentToJson({ key, value, headers }: Pick<KafkaRecord, 'key' |
   }
 }
 
-/** Returns the key in the `IdTable` of the record's id, or null if it has none. */
+/** Returns the key in the `IdMap` of the record's id, or null if it has none. */
 export function idKeyIn(topicId: TopicId, record: Pick<KafkaRecord, 'headers'> | null): string | null {
   const id = idIn(record)
   return id === null ? null : idKeyOf(topicId, id)

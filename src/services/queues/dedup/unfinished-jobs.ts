@@ -1,7 +1,7 @@
 /** What an add with `ifUnfinished` needs of the group's queue. `services/queues/handles/` supplies it. */
 import type { TopicId } from '../../../base/ids.ts'
 import type { Done } from '../../../engine/api/refusals.ts'
-import type { PartitionStore } from '../../../engine/api/storage.ts'
+import type { PartitionApi } from '../../../engine/api/storage.ts'
 import type { JobState } from '../../../queues/types.ts'
 import type { RecordPlace } from '../../gateway/add-records.ts'
 import type { JobHandles } from '../node/job-handles.ts'
@@ -17,6 +17,6 @@ export interface UnfinishedJobs extends Pick<JobHandles, 'find'> {
   ): Promise<Done<{ readonly states: readonly JobState[] }>>
   readonly indexes: {
     hasCapacityFor(ids: number): boolean
-    noteAppend(partition: PartitionStore, base: number, count: number, idKeys: readonly (string | null)[]): void
+    noteAppend(partition: PartitionApi, base: number, count: number, idKeys: readonly (string | null)[]): void
   }
 }

@@ -7,7 +7,7 @@ import { canWait } from '../../../base/faults.ts'
 import type { IndexedRecordBatch } from '../../../broker/queues/queue-batch.ts'
 import type { BrokerConfigs } from '../../../config/configs.ts'
 import { failure, type Refused } from '../../../engine/api/refusals.ts'
-import type { PartitionStore, Storage } from '../../../engine/api/storage.ts'
+import type { PartitionApi, Storage } from '../../../engine/api/storage.ts'
 import type { Clock } from '../../../io/clock.ts'
 import type { Compute } from '../../../io/compute.ts'
 import { ServiceLifetime } from '../../../io/lifetime.ts'
@@ -16,7 +16,7 @@ import { none } from '../../../queues/offset-set.ts'
 import type { BatchHeader } from '../../../wire/record-batch.ts'
 import { takeoverFactor } from '../dedup/add-caches.ts'
 import { batchesIn } from '../dedup/added-batches.ts'
-import { OffsetTable, shardCount } from './offset-table.ts'
+import { OffsetsByKey, shardCount } from './offsets-by-key.ts'
 
 export interface IdIndexDeps {
   readonly storage: Storage
@@ -27,7 +27,7 @@ export interface IdIndexDeps {
 }
 
 export interface IdSource {
-  readonly partition: PartitionStore
+  readonly partition: PartitionApi
   readonly keepMs: number
   /** The index ends as soon as this is false. */
   isCurrent(): boolean
@@ -52,7 +52,7 @@ export class IdIndexes {
   readonly deps: IdIndexDeps
   entries = 0
   readonly #lifetime: ServiceLifetime
-  readonly #byPartition = new Map<PartitionStore, Map<object, IdIndex>>()
+  readonly #byPartition = new Map<PartitionApi, Map<object, IdIndex>>()
   #nextShard = 0
   #fullAtMs = Number.NEGATIVE_INFINITY
 
@@ -78,7 +78,7 @@ export class IdIndexes {
   }
 
   /** Returns the owner's index, which is a new one if it had none that is current. */
-  of(partition: PartitionStore, owner: object, source: () => IdSource): IdIndex {
+  of(partition: PartitionApi, owner: object, source: () => IdSource): IdIndex {
     const indexes = this.#byPartition.get(partition) ?? new Map<object, IdIndex>()
     const known = indexes.get(owner)
     const index = known?.isCurrent() === true ? known : new IdIndex(this, source())
@@ -89,7 +89,7 @@ export class IdIndexes {
   }
 
   /** Saves the indexes of queues the read of a durable batch. `idKeys` is empty if it has no ids. */
-  noteAppend(partition: PartitionStore, base: number, count: number, idKeys: readonly (string | null)[]): void {
+  noteAppend(partition: PartitionApi, base: number, count: number, idKeys: readonly (string | null)[]): void {
     for (const [owner, index] of this.#byPartition.get(partition) ?? [])
       if (owner !== partition) index.noteAppend(base, count, idKeys)
   }
@@ -130,7 +130,7 @@ export class IdIndex {
   usedAtMs = 0
   readonly #node: IdIndexes
   readonly #source: IdSource
-  readonly #table: OffsetTable
+  readonly #map: OffsetsByKey
   #readTo = 0
   /** Finished records are wanted from this offset on. It only rises, because nothing is read twice. */
   #recentFrom: number
@@ -140,7 +140,7 @@ export class IdIndex {
   constructor(node: IdIndexes, source: IdSource) {
     this.#node = node
     this.#source = source
-    this.#table = new OffsetTable(this, node)
+    this.#map = new OffsetsByKey(this, node)
     this.#recentFrom = source.keepMs > 0 ? 0 : none
   }
 
@@ -151,11 +151,11 @@ export class IdIndex {
 
   retire(): void {
     this.#isRetired = true
-    this.#table.clear()
+    this.#map.clear()
   }
 
   get unfinishedMax(): number {
-    return this.isCurrent() ? Math.min(this.#table.size, this.#source.countUnfinished()) : 0
+    return this.isCurrent() ? Math.min(this.#map.size, this.#source.countUnfinished()) : 0
   }
 
   isWanted(offset: number): boolean {
@@ -168,11 +168,11 @@ export class IdIndex {
 
   /** Newest first. The list proves nothing unless `catchUp` has succeeded and the index is still current. */
   offsetsOf(key: string): number[] {
-    return this.#table.get(key)
+    return this.#map.get(key)
   }
 
   add(key: string | null, offset: number): void {
-    if (key !== null && !this.#isRetired) this.#table.add(key, offset)
+    if (key !== null && !this.#isRetired) this.#map.add(key, offset)
   }
 
   noteAppend(base: number, count: number, idKeys: readonly (string | null)[]): void {
@@ -198,7 +198,7 @@ export class IdIndex {
   }
 
   sweep(shard: number): void {
-    this.#table.sweep(shard)
+    this.#map.sweep(shard)
     if (shard === 0) this.#findRecent().catch(error => this.#failed(error))
   }
 

@@ -6,9 +6,9 @@ import { type BatchCache, batchFrom, type ReadMiss } from '../../../broker/queue
 import type { LoadedQueues } from '../../../broker/queues/loaded-queues.ts'
 import { QueueDriver } from '../../../broker/queues/queue-driver.ts'
 import { retryGroupPrefix } from '../../../coordinator/groups/model/internal-groups.ts'
-import type { QueueId, QueueStore } from '../../../coordinator/groups/share/queue-store.ts'
+import type { QueueId, QueueStorage } from '../../../coordinator/groups/share/queue-storage.ts'
 import { failure, ok, type Refused } from '../../../engine/api/refusals.ts'
-import type { PartitionStore } from '../../../engine/api/storage.ts'
+import type { PartitionApi } from '../../../engine/api/storage.ts'
 import { buildBatch } from '../../../wire/build-batch.ts'
 import { delayHeader } from '../../../wire/queue-frames.ts'
 import { foundStates } from '../../../wire/queue-operations.ts'
@@ -31,15 +31,15 @@ const crowded = failure(
 
 export class HandleLeader {
   readonly #queues: LoadedQueues
-  readonly #store: QueueStore
+  readonly #queueStorage: QueueStorage
   readonly #indexes: IdIndexes
   readonly #memory = { progressBytes: 0 }
   readonly #handles = new WeakMap<QueueDriver, QueueHandles>()
   #watches = 0
 
-  constructor(queues: LoadedQueues, store: QueueStore, indexes: IdIndexes) {
+  constructor(queues: LoadedQueues, queueStorage: QueueStorage, indexes: IdIndexes) {
     this.#queues = queues
-    this.#store = store
+    this.#queueStorage = queueStorage
     this.#indexes = indexes
   }
 
@@ -118,7 +118,8 @@ export class HandleLeader {
     // Only the keys of the earlier jobs tell whether this one is ready.
     if (core.hasKeys && ['unread', 'blocked'].includes(core.jobAt(offset).state)) await takes.readKeys(offset)
     const job = core.jobAt(offset)
-    const [error, progress] = [errors.of(offset), handles.progressOf(offset)]
+    const error = errors.of(offset)
+    const progress = handles.progressOf(offset)
     const isInLog = offset >= partition.logStartOffset
     const record = await (isInLog ? readOneRecord(this.#queues.cache, partition, offset) : reader.record(offset))
     if (typeof record === 'string') return unreadable
@@ -153,7 +154,7 @@ export class HandleLeader {
   async #open(groupId: string, id: QueueId): Promise<QueueDriver | Refused> {
     const queue = await this.#queues.open(groupId, id, groupId.startsWith(retryGroupPrefix) ? 'earliest' : null)
     if (queue instanceof QueueDriver || queue.error !== 'OFFSET_NOT_AVAILABLE') return queue
-    const { error, queues } = await this.#store.summaries(groupId)
+    const { error, queues } = await this.#queueStorage.summaries(groupId)
     if (error !== 'NONE' && error !== 'GROUP_ID_NOT_FOUND') return queue
     if (queues.some(({ topicId }) => topicId === id.topicId)) return this.#queues.open(groupId, id, 'unused')
     return failure(
@@ -170,7 +171,7 @@ export const hasLostItsId = ({ core }: QueueDriver, offset: number) =>
 /** Reads the record's batch and no other. Null if the record is deleted or does not decode. */
 export async function readOneRecord(
   cache: BatchCache,
-  partition: PartitionStore,
+  partition: PartitionApi,
   offset: number,
 ): Promise<KafkaRecord | null | ReadMiss> {
   const range = cache.find(partition, false, offset) ?? (await cache.read(partition, false, offset, 1))

@@ -48,7 +48,7 @@ export class HandleSubsystem implements Subsystem, UnfinishedJobs, JobHandles {
     this.#queues = service
     const fail = (error: unknown) => refusalFor(error, 'job ids', deps)
     this.indexes = new IdIndexes({ ...deps, fail })
-    const leader = new HandleLeader(loaded, service.store, this.indexes)
+    const leader = new HandleLeader(loaded, service.queueStorage, this.indexes)
     const results = new JobResults({ ...deps, queues: loaded, leader, indexes: this.indexes })
     loaded.lostJobListeners.push((queue, lost) => void endLostJobs({ ...deps, results }, queue, lost).catch(fail))
     const serve = leaderHandlers(service.failed)

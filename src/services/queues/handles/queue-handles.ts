@@ -145,7 +145,8 @@ export const letterIdOf = (job: JobAddress | JobHandle): string =>
   'id' in job ? `${job.topic}:${job.id}` : `${job.topic}/${job.partition}/${job.offset}`
 
 function letterKeys({ groupId, partition }: QueueDriver, letter: KafkaRecord | null): string[] {
-  const [address, id] = [letter && addressOf(letter), idIn(letter)?.toString()]
+  const address = letter && addressOf(letter)
+  const id = idIn(letter)?.toString()
   if (address === null || retryGroupPrefix + address.groupId !== groupId) return []
   const names = id === undefined ? [address] : [address, { topic: address.topic, id }]
   return names.map(name => idKeyOf(partition.topicId, Buffer.from(letterIdOf(name))))

@@ -9,7 +9,7 @@ import type { DeadLetterDeps } from '../../../broker/queues/dead-letters.ts'
 import type { LoadedQueues } from '../../../broker/queues/loaded-queues.ts'
 import { QueueDriver } from '../../../broker/queues/queue-driver.ts'
 import { ok, type Refused } from '../../../engine/api/refusals.ts'
-import type { PartitionStore } from '../../../engine/api/storage.ts'
+import type { PartitionApi } from '../../../engine/api/storage.ts'
 import { sleep } from '../../../io/clock.ts'
 import { within } from '../../../io/waits.ts'
 import { none } from '../../../queues/offset-set.ts'
@@ -148,7 +148,7 @@ export class JobResults {
     return records.filter(record => record !== null).reverse()
   }
 
-  async #led(topicId: TopicId): Promise<PartitionStore | Refused> {
+  async #led(topicId: TopicId): Promise<PartitionApi | Refused> {
     const { storage } = this.#deps
     const topic = resultsTopicOf(storage, topicId)
     // The sender knows the topic, so one of the two nodes lags behind the metadata.
@@ -224,10 +224,11 @@ export class JobResults {
     }
   }
 
-  #sourceOf(topicId: TopicId, partition: PartitionStore): IdSource {
+  #sourceOf(topicId: TopicId, partition: PartitionApi): IdSource {
     const { storage } = this.#deps
     const keepMsNow = () => storage.topicById(topicId)?.settings.keepResultsMs ?? 0
-    const [keepMs, leaderEpoch] = [keepMsNow(), partition.leaderEpoch]
+    const keepMs = keepMsNow()
+    const leaderEpoch = partition.leaderEpoch
     const isLed = () => partition.leader === storage.nodeId && partition.leaderEpoch === leaderEpoch
     return {
       partition,

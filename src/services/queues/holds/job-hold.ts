@@ -1,12 +1,12 @@
 /** Finds the queues whose unfinished jobs keep a topic's retention by time waiting (decision 81). */
 import { markTopic } from '../../../broker/queues/retention.ts'
 import { listedAs } from '../../../config/queue-defaults.ts'
-import type { QueueStore, QueueSummaries } from '../../../coordinator/groups/share/queue-store.ts'
+import type { QueueStorage, QueueSummaries } from '../../../coordinator/groups/share/queue-storage.ts'
 import type { HeldTopic } from '../../../engine/api/holds.ts'
 import { findReaders, queueHolds, type ReadersDeps } from './readers.ts'
 
 export interface JobHoldDeps extends ReadersDeps {
-  readonly store: QueueStore
+  readonly queueStorage: QueueStorage
 }
 
 export interface Holder {
@@ -56,5 +56,5 @@ async function defaultHolders(deps: JobHoldDeps, { id, settings }: HeldTopic): P
   return counted.filter(group => isQueue(group) && !expiringFor.includes(listedAs(group.groupId)))
 }
 
-const summariesOf = ({ store }: JobHoldDeps, groupIds: readonly string[]): Promise<Group[]> =>
-  Promise.all(groupIds.map(async groupId => ({ groupId, ...(await store.summaries(groupId)) })))
+const summariesOf = ({ queueStorage }: JobHoldDeps, groupIds: readonly string[]): Promise<Group[]> =>
+  Promise.all(groupIds.map(async groupId => ({ groupId, ...(await queueStorage.summaries(groupId)) })))

@@ -309,7 +309,7 @@ test('the health report shows JOBS_EXPIRING when jobs are deleted before any wor
   const [note] = await notes()
   assert.equal(note?.code, 'JOBS_EXPIRING')
   assert.match(note.message, /group workers on jobs/)
-  await world.until(world.broker().queueStore.deleteGroup(groupId))
+  await world.until(world.broker().queueStorage.deleteGroup(groupId))
   assert.deepEqual(await notes(), [])
 })
 

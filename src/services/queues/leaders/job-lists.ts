@@ -132,7 +132,8 @@ export async function cancelWaiting(queue: QueueDriver, request: Body<typeof cle
   const { core, reader } = queue
   const to = request.to < 0 ? reader.end : Math.min(request.to, reader.end)
   const untilMs = clock.monotonicMs() + searchMsMax
-  let [next, cancelled] = [request.from, 0]
+  let next = request.from
+  let cancelled = 0
   while (next < to && !queue.isRetired && clock.monotonicMs() < untilMs) {
     queue.use()
     const miss = core.stateOf(next) === 'unread' ? await reader.scanTowards(to - 1) : null

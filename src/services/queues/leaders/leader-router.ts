@@ -2,7 +2,7 @@
 
 import type { NodeId, TopicId } from '../../../base/ids.ts'
 import { durableMsMax } from '../../../broker/queues/queue-writes.ts'
-import type { QueueId } from '../../../coordinator/groups/share/queue-store.ts'
+import type { QueueId } from '../../../coordinator/groups/share/queue-storage.ts'
 import type { Answer, RequestForwarder } from '../../../engine/api/forward.ts'
 import { type Done, failureIn } from '../../../engine/api/refusals.ts'
 import type { Storage, Topic } from '../../../engine/api/storage.ts'

@@ -339,7 +339,10 @@ export const formatReceipt = ({ partition, offset, ownerEpoch, lockId }: Receipt
 export function parseReceipt(text: string): Receipt | null {
   const match = /^(\d{1,9})-(\d{1,16})-(\d{1,16})-(\d{1,16})$/.exec(text)
   if (match === null) return null
-  const [partition, offset, ownerEpoch, lockId] = [+match[1]!, +match[2]!, +match[3]!, +match[4]!]
+  const partition = +match[1]!
+  const offset = +match[2]!
+  const ownerEpoch = +match[3]!
+  const lockId = +match[4]!
   return Math.max(offset, ownerEpoch, lockId) < Number.MAX_SAFE_INTEGER
     ? { partition, offset, ownerEpoch, lockId }
     : null

@@ -14,10 +14,10 @@ import { expiresByTime, isKeptFor } from '../../../broker/queues/retention.ts'
 import { untilCalled } from '../../../broker/queues/waits.ts'
 import { type LookupBudget, RecordTimestampCache } from '../../../broker/records/record-timestamp-cache.ts'
 import { internalHandler } from '../../../broker/request/handler.ts'
-import type { QueueId } from '../../../coordinator/groups/share/queue-store.ts'
+import type { QueueId } from '../../../coordinator/groups/share/queue-storage.ts'
 import type { Refused } from '../../../engine/api/refusals.ts'
 import { coded, failure, ok } from '../../../engine/api/refusals.ts'
-import type { PartitionStore } from '../../../engine/api/storage.ts'
+import type { PartitionApi } from '../../../engine/api/storage.ts'
 import { noNextRecord } from '../../../engine/partition/next-record-time.ts'
 import type { Clock } from '../../../io/clock.ts'
 import { nextTurn } from '../../../io/turns.ts'
@@ -318,7 +318,7 @@ export class GatewayQueueDelivery {
     }
   }
 
-  async #describeNew(groupId: string, partition: PartitionStore, lookups: LookupBudget): Promise<PartitionDescription> {
+  async #describeNew(groupId: string, partition: PartitionApi, lookups: LookupBudget): Promise<PartitionDescription> {
     const unknown = failure('OFFSET_NOT_AVAILABLE', "The leader does not know the partition's offsets at the moment.")
     if (!partition.isReady) return { ...noCounts, ...coded(unknown) }
     try {
@@ -334,7 +334,7 @@ export class GatewayQueueDelivery {
     }
   }
 
-  async #holdsLog(groupId: string, partition: PartitionStore, start: number, lookups: LookupBudget): Promise<boolean> {
+  async #holdsLog(groupId: string, partition: PartitionApi, start: number, lookups: LookupBudget): Promise<boolean> {
     const settings = this.#queues.settingsOf(partition)
     if (settings === undefined || !expiresByTime(settings)) return false
     if (!(this.#queues.find(groupId, partition)?.isKept ?? isKeptFor(settings, groupId))) return false
@@ -342,7 +342,7 @@ export class GatewayQueueDelivery {
   }
 
   async #ageOf(
-    partition: PartitionStore,
+    partition: PartitionApi,
     offset: number | null,
     lookups: LookupBudget,
     withoutRecord = 0,

@@ -151,13 +151,13 @@ test('a queue lists its jobs by state, and clearing the queue cancels only the w
 
 test('listing the jobs of a partition that the group has not used stores no start offset for it', async () => {
   await using world = await QueueWorld.start({ partitions: 2 })
-  const { queues, queueStore } = world.broker()
+  const { queues, queueStorage } = world.broker()
   await world.until(
     Promise.resolve(queues.loaded.open(groupId, { topicId: world.partition().topicId, partition: 0 }, 'latest')),
   )
   await world.add(numbered(3), 1)
   assert.deepEqual([await listed(world, 'ready', 2), await listed(world, 'delayed')], [numbered(3), []])
-  assert.equal((await world.until(queueStore.summaries(groupId))).queues.length, 1)
+  assert.equal((await world.until(queueStorage.summaries(groupId))).queues.length, 1)
 })
 
 test('after a crash, the broker stores delivery counts only for jobs that were added before the crash', async () => {

@@ -10,7 +10,7 @@ import type { ShareSessions } from '../../../broker/queues/share/share-sessions.
 import { ShareQueues, type ShareQueuesDeps } from '../../../broker/queues/share-queues.ts'
 import type { Handler, Subsystem } from '../../../broker/request/handler.ts'
 import type { ShareGroupConfig } from '../../../config/group-configs.ts'
-import type { QueueStore } from '../../../coordinator/groups/share/queue-store.ts'
+import type { QueueStorage } from '../../../coordinator/groups/share/queue-storage.ts'
 import type { RequestForwarder } from '../../../engine/api/forward.ts'
 import type { Refused } from '../../../engine/api/refusals.ts'
 import { failure, refusalFor, refusalUnlessFatal, stopping } from '../../../engine/api/refusals.ts'
@@ -30,7 +30,7 @@ export type QueueSubsystemDeps = Omit<ShareQueuesDeps, 'isWaiting' | 'load'>
 export interface QueueServiceDeps {
   readonly storage: Storage
   readonly clock: Clock
-  readonly store: QueueStore
+  readonly queueStorage: QueueStorage
   readonly forwarder: RequestForwarder
   readonly leaders: QueueLeaderRouter
   configOf(groupId: string): ShareGroupConfig
@@ -76,7 +76,7 @@ export class QueueSubsystem implements Subsystem {
   #waitingTakeCount = 0
 
   constructor(deps: QueueSubsystemDeps) {
-    const { storage, store, clock, forwarder } = deps
+    const { storage, queueStorage, clock, forwarder } = deps
     this.#deps = deps
     this.#lifetime = new ServiceLifetime(clock)
     const failed = (error: unknown) => refusalUnlessFatal(error, 'queues', deps)
@@ -95,7 +95,7 @@ export class QueueSubsystem implements Subsystem {
     this.service = {
       storage,
       clock,
-      store,
+      queueStorage,
       forwarder,
       leaders: new QueueLeaderRouter({
         storage,

@@ -9,7 +9,7 @@ import { CoordinatorStateLog } from '../../../coordinator/state/state-log.ts'
 import { type LoadableShard, StateTopicManager } from '../../../coordinator/state/topic-manager.ts'
 import type { Refused } from '../../../engine/api/refusals.ts'
 import { coded, failure, ok } from '../../../engine/api/refusals.ts'
-import type { PartitionStore, Topic } from '../../../engine/api/storage.ts'
+import type { PartitionApi, Topic } from '../../../engine/api/storage.ts'
 import type { Pending, Stop } from '../../../io/calendar.ts'
 import { within } from '../../../io/waits.ts'
 import type { ChangeRequest, ChangeResponse, ListResponse } from './messages.ts'
@@ -139,7 +139,7 @@ class ScheduleShard implements LoadableShard {
       live =>
         new CoordinatorStateLog({
           name: `${schedulesTopicName}-0`,
-          store: topic.partitions[0] as PartitionStore,
+          partitionApi: topic.partitions[0] as PartitionApi,
           clock,
           isOurs,
           batchBytesMax: () => storage.topicById(topic.id)?.settings.maxMessageBytes ?? batchBytesMax,

@@ -9,6 +9,7 @@ import {
   array,
   type Body,
   bool,
+  type Fields,
   int16,
   int32,
   int64,
@@ -18,7 +19,6 @@ import {
   nullableString,
   string,
   struct,
-  type Table,
   tagged,
   uuid,
 } from '../../../wire/messages/schema.ts'
@@ -47,12 +47,12 @@ export const jobField = struct({
 export const definitionFields = { ...timingFields, job: jobField, setBy: tagged(1, 0, nullableString, null) }
 export const lastField = nullableSince(0, struct({ tickMs: int64, partition: int32, offset: int64 }))
 
-const tableOf = <const T extends Table>(name: string, body: T) =>
+const schemaOf = <const T extends Fields>(name: string, body: T) =>
   message({ name, apiKey: -1, versions: [0, 0], flexibleSince: 0, body })
 
-const keyTable = tableOf('ScheduleKey', { type: int16, topicId: uuid, name: string })
-const definitionTable = tableOf('ScheduleDefinition', { version: int16, ...definitionFields })
-const progressTable = tableOf('ScheduleProgress', {
+const keySchema = schemaOf('ScheduleKey', { type: int16, topicId: uuid, name: string })
+const definitionSchema = schemaOf('ScheduleDefinition', { version: int16, ...definitionFields })
+const progressSchema = schemaOf('ScheduleProgress', {
   version: int16,
   afterMs: int64,
   nextMs: int64,
@@ -61,14 +61,14 @@ const progressTable = tableOf('ScheduleProgress', {
   isPaused: tagged(0, 0, bool, false),
 })
 
-export type Definition = Omit<Body<typeof definitionTable>, 'version'>
+export type Definition = Omit<Body<typeof definitionSchema>, 'version'>
 
 /**
  * No tick up to `afterMs` needs a job, except `nextMs`. A `claim` means that the job of `nextMs` may have been added
  * already, and if so, to that partition, at or after that offset. `isPaused` is stored, so that a later user with the
  * name of `setBy` does not revive the schedule.
  */
-export type Progress = Omit<Body<typeof progressTable>, 'version' | 'isPaused'> & { readonly isPaused?: boolean }
+export type Progress = Omit<Body<typeof progressSchema>, 'version' | 'isPaused'> & { readonly isPaused?: boolean }
 export type Claim = NonNullable<Progress['claim']>
 
 export type ScheduleRecord = ScheduleId &
@@ -81,10 +81,10 @@ const types = ['definition', 'progress'] as const
 const version = 0
 
 export function encodeScheduleRecord(record: ScheduleRecord): KeyAndValue {
-  const key = encodeRecord(keyTable, { type: types.indexOf(record.of), topicId: record.topicId, name: record.name })
+  const key = encodeRecord(keySchema, { type: types.indexOf(record.of), topicId: record.topicId, name: record.name })
   if (record.value === null) return { key, value: null }
   if (record.of === 'definition') return { key, value: encodeDefinition(record.value) }
-  return { key, value: encodeRecord(progressTable, { ...record.value, version }) }
+  return { key, value: encodeRecord(progressSchema, { ...record.value, version }) }
 }
 
 export function decodeScheduleRecord(key: Buffer | null, value: Buffer | null): ScheduleRecord | UnknownRecord {
@@ -93,10 +93,10 @@ export function decodeScheduleRecord(key: Buffer | null, value: Buffer | null): 
   if (of === undefined || (value !== null && value.readInt16BE(0) !== version))
     return { ...unknown('a record has a type or version that this release does not know'), isKept: true }
   try {
-    const { topicId, name } = decodeRecord(keyTable, key)
+    const { topicId, name } = decodeRecord(keySchema, key)
     if (value === null) return { topicId, name, of, value }
     if (of === 'definition') return { topicId, name, of, value: decodeDefinition(value) }
-    return { topicId, name, of, value: decodeRecord(progressTable, value) }
+    return { topicId, name, of, value: decodeRecord(progressSchema, value) }
   } catch (error) {
     if (error instanceof ProtocolError) return unknown(error.message)
     throw error
@@ -106,11 +106,11 @@ export function decodeScheduleRecord(key: Buffer | null, value: Buffer | null): 
 export const isDefinition = ({ key, value }: KeyAndValue): boolean =>
   value !== null && key.length >= 2 && types[key.readInt16BE(0)] === 'definition'
 
-export const encodeDefinition = (definition: Definition) => encodeRecord(definitionTable, { ...definition, version })
+export const encodeDefinition = (definition: Definition) => encodeRecord(definitionSchema, { ...definition, version })
 
 /** The result has its own memory, so it keeps no request or batch alive. */
 export function decodeDefinition(bytes: Buffer): Definition {
-  return decodeRecord(definitionTable, ownCopy(bytes))
+  return decodeRecord(definitionSchema, ownCopy(bytes))
 }
 
 export function timingOf({ cron, timeZone, everyMs }: Omit<Definition, 'job' | 'setBy'>): StoredTiming {

@@ -15,7 +15,9 @@ import { decodeScheduleRecord, encodeScheduleRecord } from './records.ts'
 import { schedulesMax } from './stored-schedules.ts'
 import { parseTiming, tickAfter } from './timing.ts'
 
-const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000]
+const minuteMs = 60_000
+const hourMs = 3_600_000
+const dayMs = 86_400_000
 const job = { value: Buffer.from('report') }
 const eachSecond = { everyMs: 1000 }
 const refusal = { error: 'NOT_ENOUGH_REPLICAS', message: 'a replica is down' } as const
@@ -368,7 +370,8 @@ describe('a cron expression', () => {
       return new Date(ms).toISOString().slice(5, 16)
     }).join(' ')
   }
-  const [spring, autumn] = ['2027-03-28T00:00Z', '2027-10-31T00:00Z']
+  const spring = '2027-03-28T00:00Z'
+  const autumn = '2027-10-31T00:00Z'
 
   it('with a fixed time fires once on a day when daylight saving time skips or repeats that time', () => {
     assert.equal(ticksOf('30 2 * * *', 'Europe/Berlin', spring, 2), '03-28T01:00 03-29T00:30')

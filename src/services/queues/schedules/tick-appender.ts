@@ -11,7 +11,7 @@ import { IndexedRecordBatch } from '../../../broker/queues/queue-batch.ts'
 import { appendBatch, rulesOf } from '../../../broker/records/append.ts'
 import { endOfFormerEpoch } from '../../../engine/api/epoch-end.ts'
 import { coded, failure, ok } from '../../../engine/api/refusals.ts'
-import type { PartitionStore, Storage, Topic } from '../../../engine/api/storage.ts'
+import type { PartitionApi, Storage, Topic } from '../../../engine/api/storage.ts'
 import { type Clock, sleep } from '../../../io/clock.ts'
 import type { Compute } from '../../../io/compute.ts'
 import { within } from '../../../io/waits.ts'
@@ -69,7 +69,7 @@ export class TickAppender {
     return (await within(this.#clock, appendMsMax, attempt)) ?? timedOut
   }
 
-  async #attempt(topic: Topic, partition: PartitionStore, tick: Tick): Promise<TickResponse> {
+  async #attempt(topic: Topic, partition: PartitionApi, tick: Tick): Promise<TickResponse> {
     const clock = this.#clock
     const { leaderEpoch, logEndOffset } = partition
     const isSameLeader = () => this.#leads(partition) && partition.leaderEpoch === leaderEpoch
@@ -113,7 +113,7 @@ export class TickAppender {
     return { ...refusedTick(outcome.error, why), searched: searched() }
   }
 
-  #leads(partition: PartitionStore): boolean {
+  #leads(partition: PartitionApi): boolean {
     return partition.leader === this.#storage.nodeId && partition.isReady
   }
 }

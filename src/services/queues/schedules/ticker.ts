@@ -244,7 +244,8 @@ export class Ticker {
   }
 
   async #claim(schedule: Schedule, { id: topicId, partitions: { length } }: Topic): Promise<Refused | null> {
-    const [groupId, last] = [schedule.definition.skipWhileUnfinishedIn, schedule.progress.last]
+    const groupId = schedule.definition.skipWhileUnfinishedIn
+    const last = schedule.progress.last
     const asked = groupId === null || last === null ? null : await this.#deps.askIfOver(groupId, topicId, last)
     if (asked !== null && asked.error !== 'NONE') return asked
     if (asked?.isOver === false) return this.#skip(schedule)

@@ -92,9 +92,18 @@ export class ClassicClient {
     const { memberId, instanceId } = this
     const metadata = isCooperative ? this.#cooperativeSubscription() : encodeSubscription(new Set(this.names))
     const join = {
-      ...{ groupId: 'g', memberId, instanceId, clientId: 'classic', clientHost: '/192.0.2.2', reason: null },
-      ...{ sessionTimeoutMs: 30_000, rebalanceTimeoutMs, requiresKnownMember, supportsSkippingAssignment: false },
-      ...{ protocolType: 'consumer', protocols: [{ name: 'own', metadata }] },
+      groupId: 'g',
+      memberId,
+      instanceId,
+      clientId: 'classic',
+      clientHost: '/192.0.2.2',
+      reason: null,
+      sessionTimeoutMs: 30_000,
+      rebalanceTimeoutMs,
+      requiresKnownMember,
+      supportsSkippingAssignment: false,
+      protocolType: 'consumer',
+      protocols: [{ name: 'own', metadata }],
     }
     this.#ask<JoinResult>(
       request => ({ do: 'join', request, join, uuid: uuid() }),

@@ -118,7 +118,8 @@ class Walker {
 
   /** A client of the new protocol joins, and the writes that follow often fail or are cut off. */
   convert(): void {
-    const [random, world] = [this.#random, this.#world]
+    const random = this.#random
+    const world = this.#world
     if (this.#clients.length === 0) this.#start(false)
     for (let attempt = random.between(1, 3); attempt > 0; attempt--) {
       this.#beat(random.pick(this.#clients))
@@ -220,7 +221,8 @@ class Walker {
     assert.deepEqual(owned.sort(), [...new Set(this.#all.flatMap(wantedBy))].sort(), 'every partition has an owner')
 
     world.writeAll()
-    const [before, epoch] = [holdings(group).map(String).sort(), world.group.epoch]
+    const before = holdings(group).map(String).sort()
+    const epoch = world.group.epoch
     world.reload()
     this.#round(0)
     assert.deepEqual(holdings(world.group).map(String).sort(), before, 'a failover moves nothing')
@@ -273,7 +275,8 @@ class Walker {
   }
 
   #commit(client: Client | ClassicClient): void {
-    const [partitions, offset] = [[...client.owned], ++this.#ids]
+    const partitions = [...client.owned]
+    const offset = ++this.#ids
     const commit = this.#world.commitOf(client, partitions, offset)
     this.#world.ask<OffsetCommitResult>(
       request => ({ do: 'commit', request, commit }),

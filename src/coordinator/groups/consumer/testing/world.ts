@@ -90,8 +90,15 @@ export class ConsumerWorld implements Topics {
   /** `owned` has partitions as `topicId/partition`. */
   heartbeat({ owned, ...fields }: Asked, onResponse: (response: Response) => void): void {
     const asked = {
-      ...{ groupId: 'g', memberId: '', memberEpoch: 0, instanceId: null, rackId: null, rebalanceTimeoutMs: -1 },
-      ...{ subscribedTopicNames: null, subscribedTopicRegex: null, serverAssignor: null },
+      groupId: 'g',
+      memberId: '',
+      memberEpoch: 0,
+      instanceId: null,
+      rackId: null,
+      rebalanceTimeoutMs: -1,
+      subscribedTopicNames: null,
+      subscribedTopicRegex: null,
+      serverAssignor: null,
       topicPartitions:
         owned?.map(parse).map(({ topicId, partition }) => ({ topicId, partitions: [partition] })) ?? null,
       ...fields,

@@ -7,7 +7,7 @@ import type { Storage } from '../../../../engine/api/storage.ts'
 import type { GroupCoordinator } from '../../coordinator.ts'
 import { isInternalGroup } from '../../model/internal-groups.ts'
 import { isRefused, type Refused, refusal } from '../../model/membership.ts'
-import type { LoadRequest, QueueId, QueueSummaries, QueueWrite } from '../queue-store.ts'
+import type { LoadRequest, QueueId, QueueSummaries, QueueWrite } from '../queue-storage.ts'
 import { type ShareGroup, shareKind } from '../share-group.ts'
 import type { FencedQueues, QueueReset, QueueStateChunk, QueueWriteErrors } from '../stored-queues.ts'
 

@@ -15,7 +15,7 @@ import { isRefused, type Refused } from '../../model/membership.ts'
 import type { Endpoints } from '../endpoints.ts'
 import { type HeartbeatResult, heartbeat } from '../heartbeat.ts'
 import { newStreamsGroup, type StreamsGroup } from '../protocol.ts'
-import { streamsTables } from '../records.ts'
+import { streamsSchemas } from '../records.ts'
 import { heartbeatRefusal } from '../request-checks.ts'
 import { type Role, roleOf, subtopologyOf, type TaskIds } from '../tasks.ts'
 import { wordCount } from './topologies.ts'
@@ -77,7 +77,8 @@ class Walker {
 
   constructor(random: Prng, plant: (group: StreamsGroup) => void) {
     this.#random = random
-    const [assignmentIntervalMs, initialRebalanceDelayMs] = [random.pick([0, 0, 1000]), random.pick([0, 3000])]
+    const assignmentIntervalMs = random.pick([0, 0, 1000])
+    const initialRebalanceDelayMs = random.pick([0, 3000])
     this.#config = { ...defaults, assignmentIntervalMs, initialRebalanceDelayMs, standbyReplicas: 1 }
     this.#setTopic('lines', 4)
     const topics = {
@@ -165,7 +166,7 @@ class Walker {
     driven.pass(100_000)
     driven.writeAll()
     assert.ok(driven.group.keptBytes > 0, 'the topology of an empty group counts towards the bound on memory')
-    const ofGroup: number[] = [streamsTables.epoch.type, streamsTables.targetEpoch.type, streamsTables.topology.type]
+    const ofGroup: number[] = [streamsSchemas.epoch.type, streamsSchemas.targetEpoch.type, streamsSchemas.topology.type]
     assert.deepEqual(
       driven.group
         .records()
@@ -250,10 +251,24 @@ class Walker {
 
   #send(fields: Partial<StreamsGroupHeartbeatRequest>, onResult: (result: HeartbeatResult | Refused) => void): void {
     const request = {
-      ...{ groupId: 'app', memberId: '', memberEpoch: 0, endpointInformationEpoch: 0, instanceId: null, rackId: null },
-      ...{ rebalanceTimeoutMs: -1, topology: null, activeTasks: null, standbyTasks: null, warmupTasks: null },
-      ...{ processId: null, userEndpoint: null, clientTags: null, taskOffsets: null, taskEndOffsets: null },
-      ...{ shutdownApplication: false, ...fields },
+      groupId: 'app',
+      memberId: '',
+      memberEpoch: 0,
+      endpointInformationEpoch: 0,
+      instanceId: null,
+      rackId: null,
+      rebalanceTimeoutMs: -1,
+      topology: null,
+      activeTasks: null,
+      standbyTasks: null,
+      warmupTasks: null,
+      processId: null,
+      userEndpoint: null,
+      clientTags: null,
+      taskOffsets: null,
+      taskEndOffsets: null,
+      shutdownApplication: false,
+      ...fields,
     }
     assert.equal(heartbeatRefusal(request), null)
     const sender = { clientId: 'client', clientHost: '/192.0.2.1' }
