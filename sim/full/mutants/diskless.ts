@@ -38,6 +38,7 @@ const ofVolumes = [
   },
   {
     name: 'leaves its journal on the volume at a graceful stop',
+    seed: 68,
     scenario: 'nodes-volumes',
     edits: [{ file: 'src/engine/diskless/diskless.ts', find: 'this.#isLeaving = true', replace: '' }],
   },

@@ -159,6 +159,7 @@ export const nodesMutants: readonly NodesMutant[] = [
   {
     name: 'retention deletes what a restore has brought back',
     scenario: 'nodes-restore',
+    seed: 7,
     seedsMax: 5,
     kinds: ['deleted during the pause'],
     edits: [{ file: 'src/engine/partition/retention.ts', find: 'isRetentionPaused() ?', replace: 'false ?' }],
