@@ -33,7 +33,7 @@ const journalBytes = 2 << 20
 export const bounds: Readonly<Record<string, number>> = {
   'ClientQuotas.#meters': 10_000,
   'RateMeter.#samples': 10_000,
-  'JobControls.#limits': 1000,
+  'DeliveryPermits.#limits': 1000,
   'RateLimit.#granted': 1000,
   'MetadataProposals.#ofChain': 1000,
   'OrphanSweeper.#orphans': 256,
@@ -55,8 +55,8 @@ export const bounds: Readonly<Record<string, number>> = {
   // Emptied when the journal is full, which takes weeks here.
   'RaftDriver.#raft': 4000,
   'RaftStorage.#pins': 4000,
-  // Emptied every few days: two generations of 16 adds, each in a Map and an array.
-  'Generation.batches': 64,
+  // Emptied every few days: two periods of 16 adds, each in a Map and an array.
+  'Period.batches': 64,
 }
 
 const standalone: Partial<NodesScenario> = { beginsAlone: true, roles: () => ['both'] }
