@@ -32,6 +32,8 @@ export interface Feature {
   begin(): Promise<void>
   /** Called after all faults have ended. Stops the clients and checks the resulting data. */
   finish(): Promise<void>
+  /** Called when a node's backup has been taken. */
+  noteBackup?(): void
 }
 
 export const startLimitMs = 30_000

@@ -32,6 +32,7 @@ export async function restoreFromBackups(run: NodesRun, between?: () => Promise<
     const backup = taken?.value ?? 'it does not end'
     if (typeof backup === 'string') return run.broken('refused backup', `node ${nodeId}: ${backup}`)
     scheduler.note('backed up', `node ${nodeId}`, 0, 0)
+    run.noteBackup()
     backups.set(nodeId, backup)
     await run.pass(prng.pick([50, 1000, 2500]) * prng.float())
   }

@@ -19,8 +19,10 @@ export class Retention implements Feature {
   readonly #gateway: KafkaGateway
   /** Acknowledged records that have not yet been seen deleted. A record's timestamp is no earlier than `sentMs`. */
   #kept: { readonly offset: number; readonly sentMs: number }[] = []
-  /** The log start offset at which the current pause of retention was first seen. */
+  /** The highest log start offset that the current pause of retention allows. */
   #pause: { readonly untilMs: number; readonly start: number } | null = null
+  /** A restored node that starts late brings the log start offset of its backup, also during the pause. */
+  #backedUpStart = 0
   #serial = 0
   #isStopping = false
 
@@ -48,6 +50,10 @@ export class Retention implements Feature {
       cluster.broken('retention: stuck', `${topic} still starts at ${this.#start}`)
     }
     this.#check()
+  }
+
+  noteBackup(): void {
+    this.#backedUpStart = this.#start
   }
 
   /** Does what `tidelog cluster resume-retention` does. */
@@ -99,8 +105,9 @@ export class Retention implements Feature {
   #checkPause(start: number): void {
     const { metadata } = this.#cluster
     const untilMs = metadata === null ? 0 : pausedUntilMs(metadata)
-    if (this.#pause?.untilMs !== untilMs) this.#pause = untilMs === 0 ? null : { untilMs, start }
-    else if (start > this.#pause.start) {
+    if (this.#pause?.untilMs !== untilMs) {
+      this.#pause = untilMs === 0 ? null : { untilMs, start: Math.max(start, this.#backedUpStart) }
+    } else if (start > this.#pause.start) {
       this.#cluster.broken('deleted during the pause', `${topic} starts at ${start}, not at ${this.#pause.start}`)
     }
   }

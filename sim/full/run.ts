@@ -196,6 +196,10 @@ export class NodesRun extends NodesCluster {
     for (const [name, count] of Object.entries(clients.tallies)) this.counts.set(`clients: ${name}`, count)
   }
 
+  noteBackup(): void {
+    for (const feature of this.#features) feature.noteBackup?.()
+  }
+
   /**
    * Whether all replicas of the main topic have committed everything. Slow disks may still have work that no client
    * waits for. Nodes without a replica are skipped, because they do not know the offsets.
