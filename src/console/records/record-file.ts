@@ -74,6 +74,8 @@ function textOf(bytes: Uint8Array): string {
     new RecordFileError(`Line ${lineAt(lossy, lossy.indexOf(character))} ${cause}. ${saveAsUtf8}`)
   if (lossy.includes('\0'))
     throw failureAt('\0', 'has a zero byte: the file is binary, UTF-32, or UTF-16 without a byte order mark')
+  if (!lossy.includes('\ufffd')) return lossy
+  // A valid file may contain the replacement character itself.
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes)
   } catch {
