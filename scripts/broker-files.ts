@@ -1,4 +1,4 @@
-/** What a wheel and a jar have in common: the broker with its Node for one platform, and the licences of all its parts. */
+/** What an archive, a wheel and a jar have in common: the broker with its Node for one platform, and the licences of its parts. */
 import { globSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { dirname, join, sep } from 'node:path'
 import { type Zippable, zipSync } from 'fflate'
@@ -64,7 +64,8 @@ function thirdPartyLicenses(archive: string): string {
     return `${name} ${version}\n\n${found}`
   })
   const ofConsole = readFileSync(join(archive, 'dist/console/licenses.txt'), 'utf8')
-  return [...sections, ofConsole].join(`\n\n${'='.repeat(80)}\n`)
+  const ofCrates = readFileSync(join(root, 'scripts/crate-licenses.txt'), 'utf8')
+  return [...sections, ofConsole, ofCrates].join(`\n\n${'='.repeat(80)}\n`)
 }
 
 function licenseIn(folder: string): string {

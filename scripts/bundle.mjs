@@ -212,8 +212,12 @@ await bundle({
   bundled: ['jose'],
   plugins: [smallBroker],
 })
-const jose = dirname(createRequire(import.meta.url).resolve('jose/package.json'))
-copyFileSync(join(jose, 'LICENSE.md'), join(root, 'dist', 'jose-LICENSE.md'))
+
+// The bundler's helper functions are part of every program.
+for (const [name, file] of Object.entries({ jose: 'LICENSE.md', rolldown: 'LICENSE' })) {
+  const home = dirname(createRequire(import.meta.url).resolve(`${name}/package.json`))
+  copyFileSync(join(home, file), join(root, 'dist', `${name}-${file}`))
+}
 
 const nestjs = { names: Object.keys(nestjsEntries), sources: nestjsEntries, dir: 'dist/nestjs' }
 await bundle({ ...nestjs, format: 'esm', ending: 'js' })

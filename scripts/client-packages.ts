@@ -29,8 +29,8 @@ export function stageClient(root: string, client: keyof typeof descriptions, sta
     readFileSync(join(root, 'package.json'), 'utf8'),
   )
   const { entries, readme, fields } = client === 'nestjs' ? nestjsPackage() : alone(client, exports[`./${client}`])
-  for (const file of ['LICENSE', 'dist/types/package.json', ...filesOf(root, Object.values(entries))])
-    cpSync(join(root, file), join(stage, file))
+  const common = ['LICENSE', 'dist/rolldown-LICENSE', 'dist/types/package.json']
+  for (const file of [...common, ...filesOf(root, Object.values(entries))]) cpSync(join(root, file), join(stage, file))
   cpSync(join(root, readme), join(stage, 'README.md'))
   const manifest = {
     name: `tidelog-${client}`,

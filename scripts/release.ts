@@ -204,6 +204,7 @@ function packPlatform(platform: Platform): void {
   const broker = brokerFiles(stage, node)
   if (just !== 'jar') packWheel(broker, tag, built)
   if (hasJar) jarBrokers.push(jarEntries(nameOf(platform), broker))
+  for (const [file, text] of broker.licenses) writeFileSync(join(stage, file), text)
   if (just === undefined) packArchive(platform, name)
   rmSync(stage, { recursive: true })
 }

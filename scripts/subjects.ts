@@ -65,7 +65,7 @@ export const subjects: readonly (readonly [patterns: readonly string[], suites: 
       'package*.json',
       'Dockerfile',
       'examples/**',
-      'scripts/{bundle,prepare,release,client-packages,wheel,build-add-ons}.*',
+      'scripts/{bundle,prepare,release,client-packages,wheel,build-add-ons,crate-licenses}.*',
     ],
     'packages image',
   ],

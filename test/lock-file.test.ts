@@ -5,6 +5,7 @@ import { describe, it } from 'node:test'
 import { lockFile, settled } from '../scripts/lock.ts'
 
 interface Entry {
+  readonly version: string
   readonly dependencies?: Readonly<Record<string, string>>
   readonly optionalDependencies?: Readonly<Record<string, string>>
 }
@@ -27,6 +28,15 @@ describe('package-lock.json', () => {
         .map(name => `${path} asks for ${name}`),
     )
     assert.deepEqual(missing, [])
+  })
+
+  it('has the versions of the native packages for which the licences of their Rust crates were collected', () => {
+    const [title = ''] = readFileSync(new URL('../scripts/crate-licenses.txt', import.meta.url), 'utf8').split('\n')
+    const native = Object.keys(packages['']?.dependencies ?? {}).flatMap(name => {
+      const { version, optionalDependencies = {} } = packages[`node_modules/${name}`] as Entry
+      return Object.keys(optionalDependencies).some(one => one.endsWith('-linux-x64-gnu')) ? `${name} ${version}` : []
+    })
+    assert.equal(title, `The Rust crates in ${native.join(', ')}`, 'see scripts/crate-licenses.ts')
   })
 
   it('is in the form that every npm version leaves unchanged, and names no registry', () => {

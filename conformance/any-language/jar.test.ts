@@ -70,7 +70,7 @@ describe('the jar', () => {
     const text = (name: string) =>
       Buffer.from(files[`META-INF/licenses/linux-${process.arch}/${name}`] ?? []).toString()
     assert.match(text('LICENSE'), /Apache License/)
-    for (const name of [`node-linux-${process.arch}`, 'avsc', '@node-rs/crc32', 'rolldown', 'preact'])
+    for (const name of [`node-linux-${process.arch}`, 'avsc', '@node-rs/crc32', 'rolldown', 'preact', 'lz4_flex'])
       assert.match(text('THIRD-PARTY-LICENSES.txt'), new RegExp(`^${name}\\b.*\n\n(?:.*\n)*?.*Copyright`, 'm'))
     assert.deepEqual(
       Object.keys(files).filter(name => !/^(?:META-INF|tidelog\/junit)\//.test(name)),

@@ -129,6 +129,21 @@ describe('a release', { skip }, () => {
     }
   })
 
+  it('has a licence for each Rust crate that a native package of an archive or a wheel names', async () => {
+    const licenses = readFileSync(join(await unpacked(process.arch), 'THIRD-PARTY-LICENSES.txt'), 'utf8')
+    const listed = new Set(licenses.match(/(?<=^={80}\n).*/gm)?.flatMap(title => title.split(', ')))
+    const wheels = readdirSync(join(dir.path, 'release')).filter(name => name.endsWith('.whl'))
+    const filter = ({ name }: { name: string }) => /node_modules.*\.node$/.test(name)
+    // A binary names a crate in the paths of its panic messages.
+    const crate = /(?<=(?:crates\.io-\w+|rust[/\\]deps)[/\\])[\w-]+?(?=-\d+\.)/g
+    for (const wheel of wheels) {
+      const binaries = Object.values(unzipSync(readFileSync(join(dir.path, 'release', wheel)), { filter }))
+      const named = new Set(Buffer.concat(binaries).toString('latin1').match(crate))
+      assert.ok(named.has('lz4_flex'), wheel)
+      assert.deepEqual(named.difference(listed), new Set(), wheel)
+    }
+  })
+
   it('has one jar with the broker and the licences for each platform', () => {
     const filter = ({ name }: { name: string }) => /\.index$|THIRD-PARTY/.test(name)
     const files = unzipSync(readFileSync(built('tidelog-junit', '.jar')), { filter })
