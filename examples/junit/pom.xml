@@ -18,7 +18,7 @@
     <dependency>
       <groupId>tidelog</groupId>
       <artifactId>tidelog-junit</artifactId>
-      <version>0.9.0</version>
+      <version>0.10.0</version>
       <scope>test</scope>
     </dependency>
     <dependency>
