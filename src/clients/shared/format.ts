@@ -114,7 +114,12 @@ const builtIn = {
   string: {
     encode(value, context) {
       if (typeof value === 'string') return value
-      throw usageError(`The ${partOf(context)} must be a string, not ${typeof value}. Convert it, as with String().`)
+      // String() would corrupt bytes that are not UTF-8, and gives all objects the same text.
+      const advice =
+        typeof value === 'object'
+          ? `For an object, use ${optionOf(context)}: 'json'; for bytes, use ${optionOf(context)}: 'bytes'.`
+          : 'Convert it, as with String().'
+      throw usageError(`The ${partOf(context)} must be a string, not ${typeof value}. ${advice}`)
     },
     decode: textOf,
   },

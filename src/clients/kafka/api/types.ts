@@ -352,7 +352,7 @@ export interface ConsumeBatchesOptions extends Omit<ConsumeOptions, 'order'> {
 export interface Consumer extends AsyncDisposable {
   /**
    * Resolves when the consumer has joined its group, `onAssigned` has run, and its start is fixed, so that the group
-   * misses no later record. Rejects if the consumer fails or is stopped first.
+   * misses no later record of the topics that exist. Rejects if the consumer fails or is stopped first.
    */
   readonly ready: Promise<void>
   /**

@@ -21,7 +21,7 @@ import { pause, unlessAborted, withDeadline } from '../core/waits.ts'
 import { ClassicMember } from '../groups/classic-member.ts'
 import type { Generation, GroupMember } from '../groups/generation.ts'
 import { HeartbeatMember } from '../groups/heartbeat-member.ts'
-import { commitStarts } from '../groups/latest-start.ts'
+import { commitLateStarts, commitStarts, type StartDeps } from '../groups/latest-start.ts'
 import type { Subscription } from '../groups/subscription.ts'
 import { Fetcher } from '../reading/fetcher.ts'
 import { openMsMax } from '../transactions/transactor.ts'
@@ -186,9 +186,7 @@ export class GroupConsumer implements Consumer {
     this.#lateHandlers.close()
     this.#lag.detach()
     // If this fails, the group waits for the session to end.
-    await withDeadline(this.#clock, leaveMs, [this.#cutOff.signal], signal => this.#member.leave(signal)).catch(
-      () => {},
-    )
+    await withDeadline(this.#clock, leaveMs, [this.#cutOff.signal], signal => this.#leave(signal)).catch(() => {})
     this.#coordinator.close()
     this.#isStopped = true
     this.#ready.miss(
@@ -202,11 +200,20 @@ export class GroupConsumer implements Consumer {
   }
 
   async #commitStarts(signal: AbortSignal, generation?: Generation): Promise<void> {
+    const deps = await retryPassing(this.#reporter, signal, () => this.#startDeps())
+    this.#needsStarts = !(await retryPassing(this.#reporter, signal, () => commitStarts(deps, signal, generation)))
+  }
+
+  async #startDeps(): Promise<StartDeps> {
     const { cluster, reporter, subscription, settings } = this.#deps
-    const { isolation } = settings
-    const topics = await retryPassing(reporter, signal, () => subscription.refresh())
-    const deps = { cluster, reporter, isolation, coordinator: this.#coordinator, topics }
-    this.#needsStarts = !(await retryPassing(reporter, signal, () => commitStarts(deps, signal, generation)))
+    const topics = await subscription.refresh()
+    return { cluster, reporter, isolation: settings.isolation, coordinator: this.#coordinator, topics }
+  }
+
+  async #leave(signal: AbortSignal): Promise<void> {
+    await this.#member.leave(signal)
+    if (this.#deps.settings.from === 'latest' && !this.#needsStarts)
+      await unlessAborted(this.#startDeps().then(commitLateStarts), signal)
   }
 
   async #serve(generation: Generation): Promise<void> {

@@ -79,6 +79,7 @@ it(
       [() => produce({ value: 1, timestamp: '1' }), /use timestampMs/],
       [() => produce({ key: 'a' }), /needs a value.*give null/],
       [() => produce({ key: 7, value: 1 }), /key must be a string, not number/],
+      [() => produce({ key: Buffer.of(255), value: 1 }), /key must be a string.* use keyCodec: 'bytes'\./],
       [() => produce({ value: Promise.resolve(1) }), /is a promise/],
       [() => produce({ value: Buffer.from('a') }), /use codec: 'bytes'/],
       [() => produce({ value: () => {} }), /cannot be written as JSON/],

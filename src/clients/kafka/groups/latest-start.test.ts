@@ -80,6 +80,23 @@ describe("from: 'latest'", () => {
     }),
   )
 
+  for (const protocol of ['classic', 'consumer'] as const)
+    for (const topic of ['late', /^late/])
+      it(
+        `a ${protocol} member that stops before it has found its first topic, ${topic}, leaves all records to the next`,
+        rigged(two, async rig => {
+          const options = { ...latest, protocol, topics: [topic] }
+          const first = member(rig, options)
+          await first.consumer.ready
+          await first.kafka.createTopic('late', { partitions: 2 })
+          await append(rig, [7], { topic: 'late', partition: 1 })
+          await first.consumer.stop()
+          const second = member(rig, options)
+          await rig.sleep(1000)
+          assert.deepEqual([first.handled, second.handled], [[], [7]])
+        }),
+      )
+
   it(
     'a new group waits for a partition without a leader, instead of reading it from the start',
     rigged(two, async rig => {

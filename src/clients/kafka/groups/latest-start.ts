@@ -56,6 +56,16 @@ export async function commitStarts(deps: StartDeps, signal: AbortSignal, generat
   return true
 }
 
+/**
+ * Call after a member has left. A group whose topics were all missing has no offset, so its next member would take it for
+ * new, and skip what has been produced since. If other members remain, they find those topics, and this commit is refused.
+ */
+export async function commitLateStarts(deps: StartDeps): Promise<void> {
+  if ((await allOffsets(deps.coordinator)).length > 0) return
+  const starts = await leaderOffsets(deps, await partitionsBeside(deps, []), new Date(0))
+  if (starts.length > 0) await commitOffsets(deps.coordinator, outsider, starts)
+}
+
 async function partitionsBeside({ cluster, topics }: StartDeps, stored: readonly StoredOffset[]) {
   const names = new Set(stored.map(nameOf))
   return [...(await cluster.describe(topics))].flatMap(([topic, source]): SourcedPartition[] => {
@@ -95,9 +105,10 @@ async function afterHandledRecord(
 function doubt(group: string, places: readonly SourcedPartition[], position: unknown): KafkaError {
   const names = places.slice(0, partitionsMax).map(nameOf).join(', ')
   const more = places.length > partitionsMax ? ` and ${places.length - partitionsMax} more` : ''
-  const records = position instanceof Date ? `their records since ${position.toISOString()}` : 'all their records'
+  const records = position instanceof Date ? `only their records since ${position.toISOString()}` : 'all their records'
   const problem = `The group ${group} had no offset for ${names}${more}, so the consumer handles ${records}.`
-  const advice = "If the group's former client had passed those over, stop the consumer, and set the group's offsets."
+  const advice =
+    "To begin earlier or later, stop the group's consumers, and set its offsets, as with `tidelog group seek`."
   return new KafkaError('OUT_OF_RANGE', `${problem} ${advice}`)
 }
 
