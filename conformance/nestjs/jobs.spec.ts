@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { it } from 'node:test'
-import { Global, Inject, Injectable, Module, type ModuleMetadata, Scope } from '@nestjs/common'
+import { type DynamicModule, Global, Inject, Injectable, Module, type ModuleMetadata, Scope } from '@nestjs/common'
 import { REQUEST } from '@nestjs/core'
 import { HealthCheckService, TerminusModule } from '@nestjs/terminus'
 import { Test } from '@nestjs/testing'
@@ -170,6 +170,23 @@ it('the start fails, and says why, if queues or processors are declared wrongly'
   class Plain {}
   await assert.rejects(startApp(broker, { imports, providers: [Plain] }), /Plain must extend WorkerHost/)
   assert.throws(() => OnWorkerEvent('stalled' as never), /must be one of active/)
+  assert.throws(() => Processor('mail', { limiter: {} } as never), /it has concurrency(?!.*onDead).*graceMs/)
+  const second = QueueModule.forRoot({ url: `http://${broker.http}` })
+  await assert.rejects(startApp(broker, { imports: [second, ...imports] }), /forRoot is imported twice/)
+  const compile = (module: DynamicModule) => Test.createTestingModule({ imports: [module] }).compile()
+  await assert.rejects(compile(imports[0]), /Import QueueModule.forRoot/)
+  await assert.rejects(compile(QueueModule.forRoot({ defaultJobOptions: {} } as never)), /use defaults/)
+})
+
+it('a module can export QueueModule after forRoot, as with BullModule', async t => {
+  const { http } = await brokerFor(t)
+  @Module({ imports: [QueueModule.forRoot({ url: `http://${http}` })], exports: [QueueModule] })
+  class Infrastructure {}
+  const app = await Test.createTestingModule({ imports: [Infrastructure, ...imports] }).compile()
+  atEnd(() => app.close())
+  const mail = app.get<Queue<string>>(getQueueToken('mail'))
+  assert.equal((await mail.add({ value: 'a' })).offset, 0)
+  await assert.rejects(mail.add('welcome' as never, { to: 'ada' } as never), /as in add\(\{ name/)
 })
 
 it('a waiting job starts only after the bootstrap hooks of the root module', async t => {

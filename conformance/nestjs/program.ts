@@ -1,9 +1,9 @@
 /** An application in a process of its own. Its handlers wait for a line on standard input. */
 import { once } from 'node:events'
-import { Controller, Injectable, Module } from '@nestjs/common'
+import { Controller, Global, Injectable, Module } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import { type AsyncMicroserviceOptions, MessagePattern } from '@nestjs/microservices'
-import { KafkaServer } from 'tidelog-nestjs/kafka'
+import { KafkaModule, KafkaServer } from 'tidelog-nestjs/kafka'
 import { Processor, QueueModule, WorkerHost } from 'tidelog-nestjs/queue'
 
 const [brokers, url] = process.argv.slice(2)
@@ -23,9 +23,6 @@ class Database {
     this.#isOpen = false
   }
 }
-
-@Module({ providers: [Database], exports: [Database] })
-class DatabaseModule {}
 
 @Controller()
 class Requests {
@@ -48,16 +45,22 @@ class Jobs extends WorkerHost {
   }
 }
 
+/** Nest 12 destroys what a global module injects last. */
+@Global()
+@Module({ providers: [{ provide: 'health', inject: [KafkaServer], useFactory: () => ({}) }] })
+class HealthModule {}
+
 const consumer = { groupId: 'program', sessionTimeoutMs: 6000 }
 
 @Module({
   imports: [
     QueueModule.forRoot({ url }),
     QueueModule.registerQueue({ name: 'slow-jobs', keepResultsMs: 600_000 }),
-    DatabaseModule,
+    KafkaModule.forRoot({ client: { brokers }, consumer }),
+    HealthModule,
   ],
   controllers: [Requests],
-  providers: [Jobs, { provide: KafkaServer, useFactory: () => new KafkaServer({ client: { brokers }, consumer }) }],
+  providers: [Jobs, Database],
 })
 class AppModule {}
 

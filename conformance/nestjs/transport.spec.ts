@@ -86,6 +86,8 @@ for (const [from, to] of [
       @EventPattern('note')
       note(@Payload() value: unknown, @Ctx() context: KafkaContext) {
         const { key, headers, offset } = context.getMessage()
+        // Nest 11's context has no method for it.
+        if (to === 'tidelog') assert.deepEqual(context.getArgByIndex(6), key === null ? undefined : headers)
         events.push([context.getTopic(), context.getPartition(), offset, key, value, headers])
       }
       @MessagePattern('ask')
@@ -448,6 +450,8 @@ it('options of kafkajs are refused with advice, and a refused login fails the st
   const consumer = { groupId }
   assert.throws(() => new KafkaServer({ client, consumer, subscribe: {} } as never), /use consumer.from/)
   assert.throws(() => new KafkaServer({ client, consumer: { group: 'a' } } as never), /consumer.groupId/)
+  const unknown = { client, consumer: { groupId, retry: {} } }
+  assert.throws(() => new KafkaServer(unknown), /no option retry; it has groupId, from/)
   assert.throws(() => new KafkaClient({ client, consumer }), /a client has no group/)
   await assert.rejects(listen(ourServer(broker, { transactional: true }), Doubler), /sends no replies/)
   await broker.addUser('ada', 'right')

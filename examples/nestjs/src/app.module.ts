@@ -1,6 +1,6 @@
 import { type DynamicModule, Module } from '@nestjs/common'
 import { ClientsModule } from '@nestjs/microservices'
-import { KafkaClient, KafkaServer } from 'tidelog-nestjs/kafka'
+import { KafkaClient, KafkaModule } from 'tidelog-nestjs/kafka'
 import { QueueModule } from 'tidelog-nestjs/queue'
 import { OrdersController } from './orders.controller'
 import { OrdersService } from './orders.service'
@@ -16,10 +16,10 @@ export function appModule(brokers: string, url: string): DynamicModule {
   return {
     module: AppModule,
     imports: [
+      KafkaModule.forRoot({ client, consumer }),
       ClientsModule.register([{ name: 'KAFKA', customClass: KafkaClient, options: { client } }]),
       QueueModule.forRoot({ url }),
       QueueModule.registerQueue({ name: 'receipts', attempts: 10 }),
     ],
-    providers: [{ provide: KafkaServer, useFactory: () => new KafkaServer({ client, consumer }) }],
   }
 }

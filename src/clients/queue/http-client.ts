@@ -53,6 +53,8 @@ const caAdvice = "Set tls.ca to the certificate of the broker's CA: the contents
 const resetAdvice = 'If it always does, check that this is the HTTP port, and whether it needs https://.'
 const plaintextAdvice = 'That port does not use TLS: check the port, or use http://.'
 
+export const connectOptionNames = ['user', 'password', 'token', 'tls', 'upgrade']
+
 export class HttpClient {
   readonly #nodes: readonly Node[]
   readonly #authorization: () => string | undefined | Promise<string>
@@ -61,7 +63,7 @@ export class HttpClient {
   #isClosed = false
 
   constructor(urls: readonly (string | URL)[], options: ConnectOptions) {
-    checkOptions(options, ['user', 'password', 'token', 'tls', 'upgrade'], 'connect()')
+    checkOptions(options, connectOptionNames, 'connect()')
     if (typeof (options.upgrade ?? true) !== 'boolean') throw wrongOption('upgrade must be true or false.')
     if (urls.length === 0) throw wrongOption('connect() needs the URL of at least one node.')
     this.#nodes = urls.map(url => nodeAt(urlOf(url, options), options))

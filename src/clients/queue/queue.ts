@@ -179,6 +179,7 @@ class OpenedQueue<T> implements Queue<T> {
   add<Result>(jobs: NewJob<T> | readonly NewJob<T>[], options?: AddOptions): Promise<Result>
   async add(jobs: NewJob<T> | readonly NewJob<T>[], options: AddOptions = {}): Promise<unknown> {
     if (this.#isClosed) throw closedError()
+    if (typeof jobs === 'string') throw usageError("A job is an object, as in add({ name: 'welcome', value }).")
     checkOptions(options, addOptionNames, 'add()')
     const isList = Array.isArray(jobs)
     if (isList && options.id !== undefined) throw usageError('Give each job of a list its own id.')

@@ -88,6 +88,7 @@ export interface JobSource<T> {
 }
 
 const callbackOptionNames = ['onCompleted', 'onDead', 'backoff'] as const
+export const workOptionNames = ['concurrency', 'timeoutMs', 'sharedSyncs', 'signal', 'onError', ...callbackOptionNames]
 /** How long an aborted handler has to end before the worker releases its job. */
 const abortGraceMs = 250
 /** How long `stop` waits for the broker to confirm the last acknowledgements, after its timeout and `abortGraceMs`. */
@@ -128,11 +129,7 @@ export class RunningWorker<T> implements Worker {
   constructor(source: JobSource<T>, handlers: Handlers<T>, options: WorkOptions<T>) {
     this.#handlers = handlers
     this.#handlerOf = handlerFinder(handlers)
-    checkOptions(
-      options,
-      ['concurrency', 'timeoutMs', 'sharedSyncs', 'signal', 'onError', ...callbackOptionNames],
-      'work()',
-    )
+    checkOptions(options, workOptionNames, 'work()')
     for (const name of callbackOptionNames) {
       if (options[name] != null && typeof options[name] !== 'function') throw usageError(`${name} must be a function.`)
     }

@@ -1,6 +1,7 @@
 /** How an application declares a processor: its base class and its decorators. */
 import { applyDecorators, Injectable, type Scope, SetMetadata } from '@nestjs/common'
-import { nameOf, oneOf, usageError } from '../../clients/shared/arguments.ts'
+import { workOptionNames } from '../../clients/queue/worker.ts'
+import { checkOptions, nameOf, oneOf, usageError } from '../../clients/shared/arguments.ts'
 import type { Job, Worker, WorkOptions } from '../../queue.ts'
 
 export const processorKey = 'tidelog:processor'
@@ -15,6 +16,9 @@ export interface ProcessorOptions<T = unknown> extends Omit<WorkOptions<T>, 'onC
   /** How long running jobs may take at a shutdown. 20 s by default. */
   readonly graceMs?: number
 }
+
+const insteadOfHooks = { onCompleted: '@OnWorkerEvent', onDead: '@OnWorkerEvent', onError: '@OnWorkerEvent' }
+const optionNames = [...workOptionNames.filter(name => !(name in insteadOfHooks)), 'scope', 'graceMs']
 
 export interface DeclaredProcessor extends Omit<ProcessorOptions, 'scope'> {
   readonly queue: string
@@ -35,10 +39,8 @@ export abstract class WorkerHost {
 
 /** Runs the jobs of a registered queue in a provider that extends `WorkerHost`. */
 export function Processor<T = unknown>(queue: string, options: ProcessorOptions<T> = {}): ClassDecorator {
+  checkOptions(options, optionNames, '@Processor', insteadOfHooks)
   const { scope, ...others } = options
-  for (const hook of ['onCompleted', 'onDead', 'onError']) {
-    if (hook in options) throw usageError(`@Processor has no option ${hook}; use @OnWorkerEvent.`)
-  }
   const declared = { ...others, queue: nameOf('queue', queue) }
   return applyDecorators(Injectable(scope === undefined ? {} : { scope }), SetMetadata(processorKey, declared))
 }

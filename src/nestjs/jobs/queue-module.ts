@@ -7,7 +7,7 @@ import {
   Inject,
   type ModuleMetadata,
 } from '@nestjs/common'
-import { checkOptions, nameOf } from '../../clients/shared/arguments.ts'
+import { checkOptions, nameOf, usageError } from '../../clients/shared/arguments.ts'
 import { type OptionsOfQueue, type QueueModuleOptions, Queues } from './queues.ts'
 import { workersModule } from './workers.ts'
 
@@ -27,7 +27,6 @@ export const InjectQueue = (name: string): PropertyDecorator & ParameterDecorato
 const optionsTokenOf = (name: string) => `TidelogQueueOptions_${name}`
 
 const { ConfigurableModuleClass, MODULE_OPTIONS_TOKEN } = new ConfigurableModuleBuilder<QueueModuleOptions>().build()
-class QueueRootModule extends ConfigurableModuleClass {}
 class QueueOptionsModule {}
 
 // biome-ignore lint/complexity/noStaticOnlyClass: Nest's modules are classes
@@ -37,10 +36,10 @@ export class QueueModule {
   }
 
   static forRootAsync(options: ConfigurableModuleAsyncOptions<QueueModuleOptions>): DynamicModule {
-    const { module, imports = [], providers = [] } = QueueRootModule.registerAsync(options)
+    const { imports = [], providers = [] } = ConfigurableModuleClass.registerAsync(options)
     const useFactory = (resolved: QueueModuleOptions) => new Queues(resolved)
     return {
-      module,
+      module: QueueModule,
       global: true,
       imports: [...imports, workersModule(getQueueToken)],
       providers: [...providers, { provide: Queues, inject: [MODULE_OPTIONS_TOKEN], useFactory }],
@@ -69,8 +68,11 @@ function registration(queues: readonly { name: string }[], factories: RegisterQu
   })
   const providers = queues.map(({ name }) => ({
     provide: getQueueToken(name),
-    inject: [Queues, { token: optionsTokenOf(name), optional: true }],
-    useFactory: (all: Queues, options: OptionsOfQueue | undefined) => all.open(name, options),
+    inject: [Queues, optionsTokenOf(name)].map(token => ({ token, optional: true })),
+    useFactory(all: Queues | undefined, options: OptionsOfQueue | undefined) {
+      if (all === undefined) throw usageError(`The queue ${name} needs a broker. Import QueueModule.forRoot({ url }).`)
+      return all.open(name, options)
+    },
   }))
   return { module: QueueModule, imports: optionsModules, providers, exports: providers }
 }

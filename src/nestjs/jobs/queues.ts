@@ -2,7 +2,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import { Logger, type OnApplicationShutdown } from '@nestjs/common'
 import { asError } from '../../base/errors.ts'
-import { usageError } from '../../clients/shared/arguments.ts'
+import { connectOptionNames } from '../../clients/queue/http-client.ts'
+import { checkOptions, usageError } from '../../clients/shared/arguments.ts'
 import { type Connection, type ConnectOptions, connect, type Job, type Queue, type QueueOptions } from '../../queue.ts'
 
 export interface QueueModuleOptions extends ConnectOptions {
@@ -19,6 +20,7 @@ export interface OptionsOfQueue<T = unknown> extends QueueOptions<T> {
   readonly named?: boolean
 }
 
+const insteadOfBullMq = { connection: "url, with the broker's HTTP port", defaultJobOptions: 'defaults' }
 const logger = new Logger('QueueModule')
 
 /** The failures that a listener of `'failed'` has got, which are not reported a second time. */
@@ -40,7 +42,9 @@ export class Queues implements OnApplicationShutdown {
   readonly #defaults: QueueModuleOptions['defaults']
   readonly #opened = new Map<string, { options: OptionsOfQueue; queue: Promise<Queue<unknown>> }>()
 
-  constructor({ url, defaults, ...options }: QueueModuleOptions) {
+  constructor(given: QueueModuleOptions) {
+    checkOptions(given, ['url', 'defaults', ...connectOptionNames], 'QueueModule', insteadOfBullMq)
+    const { url, defaults, ...options } = given
     if (!url) throw usageError("QueueModule needs the option url, such as 'http://localhost:8080'.")
     this.#connection = connect(url, options)
     this.#defaults = defaults

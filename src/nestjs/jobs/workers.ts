@@ -4,6 +4,7 @@ import { ContextIdFactory, MetadataScanner, ModuleRef, ModulesContainer, Reflect
 import type { InstanceWrapper } from '@nestjs/core/injector/instance-wrapper.js'
 import { durationMs, usageError } from '../../clients/shared/arguments.ts'
 import type { Job, Queue, Worker } from '../../queue.ts'
+import { firstToStop } from '../shared/first-to-stop.ts'
 import {
   type DeclaredProcessor,
   eventKey,
@@ -23,7 +24,11 @@ class WorkersModule {}
 
 export function workersModule(tokenOf: (queue: string) => string): DynamicModule {
   const useFactory = (modules: ModulesContainer, injector: ModuleRef) => new Workers(modules, injector, tokenOf)
-  return { module: WorkersModule, providers: [{ provide: Workers, inject: [ModulesContainer, ModuleRef], useFactory }] }
+  return firstToStop('QueueModule', WorkersModule, {
+    provide: Workers,
+    inject: [ModulesContainer, ModuleRef],
+    useFactory,
+  })
 }
 
 class Workers implements OnApplicationBootstrap, OnModuleDestroy {
@@ -37,8 +42,6 @@ class Workers implements OnApplicationBootstrap, OnModuleDestroy {
     this.#modules = modules
     this.#injector = injector
     this.#tokenOf = tokenOf
-    // Nest starts the module nearest to the root last, and stops it first. A job needs all others to be running.
-    for (const module of modules.values()) if (module.metatype === WorkersModule) module.distance = -1
   }
 
   async onApplicationBootstrap(): Promise<void> {

@@ -17,7 +17,7 @@ export const transportOptionNames = ['client', 'serializer', 'deserializer', 'pa
 export const insteadOfKafkajs = {
   subscribe: "consumer.from: 'earliest' for fromBeginning, in a server",
   run: 'consumer.concurrency and consumer.order, in a server',
-  producer: 'client.compression and client.acks',
+  producer: "client.compression and client.acks, and a message's partition for createPartitioner",
   send: 'client.compression and client.acks',
 }
 

@@ -18,6 +18,7 @@ import { KafkaRequestDeserializer } from '@nestjs/microservices/deserializers/ka
 import { KafkaRequestSerializer } from '@nestjs/microservices/serializers/kafka-request.serializer.js'
 import { lastValueFrom, type Observable, throwError } from 'rxjs'
 import { asError } from '../../base/errors.ts'
+import { consumeOptionNames, foreignConsumeNames } from '../../clients/kafka/consuming/options.ts'
 import { checkOptions, usageError } from '../../clients/shared/arguments.ts'
 import {
   type ConsumeOptions,
@@ -44,6 +45,7 @@ interface Caller {
   readonly partition: string | undefined
 }
 
+const consumerOptionNames = ['groupId', ...consumeOptionNames.filter(name => name !== 'group'), 'order']
 /** As Nest tells a caller of an error that is not meant for it. */
 const internalError = { status: 'error', message: 'Internal server error' }
 /** After these a reply may still be stored, so its request runs again. */
@@ -65,8 +67,9 @@ export class KafkaServer extends Server implements CustomTransportStrategy, OnMo
   constructor(options: KafkaServerOptions) {
     super()
     checkOptions(options, [...transportOptionNames, 'consumer', 'postfixId'], 'KafkaServer', insteadOfKafkajs)
-    if (!options.consumer?.groupId || 'group' in options.consumer)
+    if (!options.consumer?.groupId)
       throw usageError("KafkaServer takes its group from consumer.groupId. Nest's default for that is 'nestjs-group'.")
+    checkOptions(options.consumer, consumerOptionNames, "KafkaServer's consumer", foreignConsumeNames)
     const { groupId, from = 'latest', ...others } = options.consumer
     this.#consumeOptions = { ...others, from, group: groupId + (options.postfixId ?? '-server') }
     this.#kafka = connectWith(options, 'KafkaServer')
@@ -97,7 +100,7 @@ export class KafkaServer extends Server implements CustomTransportStrategy, OnMo
     callback()
   }
 
-  /** If the server is a provider, its handlers end here, before the modules that they use are destroyed. */
+  /** Lets the handlers end. `KafkaModule` calls it before the hooks of all other providers. */
   async onModuleDestroy(): Promise<void> {
     this.#isListening = false
     await this.#consumer?.stop()
@@ -145,7 +148,8 @@ export class KafkaServer extends Server implements CustomTransportStrategy, OnMo
     const handler = this.#handlerOf(packet.pattern)
     if (handler === null)
       throw new InvalidRecordError(`There is no handler for the pattern ${inspect(packet.pattern)}.`)
-    const metadata = Object.fromEntries(Object.entries(message.headers).filter(([, text]) => typeof text === 'string'))
+    const texts = Object.entries(message.headers).filter(([, text]) => typeof text === 'string')
+    const metadata = texts.length === 0 ? undefined : Object.fromEntries(texts)
     const heartbeat = async () => {}
     const values = [message, partition, topic, this.#consumer, heartbeat, this.#kafka, metadata]
     const context = new DeliveryContext(record, values)

@@ -6,12 +6,14 @@ import { checkFunctions, checkSignal, shortName, topicName } from '../core/argum
 export type ConsumeSettings = ReturnType<typeof consumeSettingsOf>
 
 const functions = ['backoff', 'onAssigned', 'onRevoked', 'onError'] as const
-const names = [
+export const consumeOptionNames = [
   ...['group', 'from', 'concurrency', 'attempts', 'deadLetters', 'skipFailed', 'timeoutMs', 'graceMs', 'isolation'],
   ...['instanceId', 'sessionTimeoutMs', 'protocol', 'assignor', 'transactional', 'signal', ...functions],
 ]
-const foreignNames = {
+export const foreignConsumeNames = {
   groupId: 'group',
+  sessionTimeout: 'sessionTimeoutMs',
+  readUncommitted: 'isolation',
   fromBeginning: "from: 'earliest' or 'latest'",
   partitionsConsumedConcurrently: "concurrency, with order: 'partition'",
 }
@@ -24,7 +26,7 @@ export function consumeSettingsOf(
 ) {
   const call = inBatches ? 'consumeBatches()' : 'consume()'
   if (options === undefined) throw usageError(`${call} needs a group, as in { group: 'billing' }.`)
-  checkOptions(options, [...names, inBatches ? 'size' : 'order'], call, foreignNames)
+  checkOptions(options, [...consumeOptionNames, inBatches ? 'size' : 'order'], call, foreignConsumeNames)
   checkFunctions(options, functions)
   const { attempts, deadLetters: letters, timeoutMs, instanceId, backoff, onAssigned, onRevoked, onError } = options
   const concurrency = wholeNumber('concurrency', options.concurrency ?? 1, 1, 10_000)
