@@ -140,7 +140,11 @@ describe('a release', { skip }, () => {
       const binaries = Object.values(unzipSync(readFileSync(join(dir.path, 'release', wheel)), { filter }))
       const named = new Set(Buffer.concat(binaries).toString('latin1').match(crate))
       assert.ok(named.has('lz4_flex'), wheel)
-      assert.deepEqual(named.difference(listed), new Set(), wheel)
+      assert.deepEqual(
+        [...named].filter(name => !listed.has(name)),
+        [],
+        wheel,
+      )
     }
   })
 
