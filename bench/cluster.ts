@@ -19,7 +19,7 @@ import { tempDir } from '../test/support/temp-dir.ts'
 import { Tidelog } from '../test/support/tidelog.ts'
 import { eventually } from '../test/support/waiting.ts'
 import { median, printMachine } from './machine.ts'
-import { KafkajsWatcher, LibrdkafkaWatcher, RawWatcher, type Watcher } from './pauses.ts'
+import { KafkajsWatcher, PacedWatcher, RawWatcher, type Watcher } from './pauses.ts'
 import { cpuMs } from './process.ts'
 import { buildClient, type Client } from './rdkafka.ts'
 import { startKafkas } from './systems/brokers.ts'
@@ -80,7 +80,7 @@ async function faults(what: string, strike: Strike): Promise<void> {
     await makeTopic(nodes)
     const ports = nodes.nodes.map(({ port }) => port)
     const watchers: Watcher[] = [new RawWatcher(ports, topic), new KafkajsWatcher(ports, topic)]
-    const librdkafka = await LibrdkafkaWatcher.start(ports, topic)
+    const librdkafka = await PacedWatcher.librdkafka(ports, topic)
     if (librdkafka !== null) watchers.push(librdkafka)
     const startMs = performance.now()
     await Promise.all(watchers.map(watcher => watcher.firstAskedAfter(startMs)))

@@ -1,12 +1,12 @@
 /**
  * What large clusters and large requests cost in CPU time and stalls, each at two sizes that differ tenfold.
  *
- *     node bench/large.ts [PROBE…] [--sizes N,N] [--systems tidelog,kafka,DIR] [--judge] [--busy] [--diskless] [--all-nodes] [--logs DIR]
+ *     node bench/large.ts [PROBE…] [--sizes N,N] [--systems tidelog,kafka,DIR] [--judge] [--busy] [--java] [--diskless] [--all-nodes] [--logs DIR]
  *
  * An unknown probe's name lists them all. `--systems` names this checkout, Apache Kafka (for `cluster` only) and other checkouts.
  * `--judge` exits with 1 if work fails, or its cost grows faster than its size (`large/growth.ts`).
- * In `cluster`, `--busy` writes to a tenth of the partitions, `--diskless` makes all topics but the bystander's diskless,
- * `--all-nodes` ends with a start of all nodes, and `--logs` keeps the nodes' logs.
+ * In `cluster`, `--busy` writes to a tenth of the partitions, and `--java` does that with Java's producer in place of librdkafka.
+ * `--diskless` makes all topics but the bystander's diskless, `--all-nodes` ends with a start of all nodes, and `--logs` keeps the nodes' logs.
  * Needs Linux, and a hard limit above 10,000 open files. `cluster` needs a C compiler and librdkafka, and Kafka needs Java 17 and Maven.
  */
 import { resolve } from 'node:path'
@@ -28,6 +28,7 @@ const { values, positionals } = parseArgs({
     systems: { type: 'string', default: 'tidelog' },
     judge: { type: 'boolean', default: false },
     busy: { type: 'boolean', default: false },
+    java: { type: 'boolean', default: false },
     diskless: { type: 'boolean', default: false },
     'all-nodes': { type: 'boolean', default: false },
     logs: { type: 'string' },
@@ -59,12 +60,12 @@ console.log(['', ...problems.map(problem => `FAILED: ${problem}`)].join('\n'))
 process.exit(values.judge && problems.length > 0 ? 1 : 0)
 
 async function measure(name: string, probe: Probe, system: string, size: number): Promise<Measurement[]> {
-  const { busy, diskless, 'all-nodes': allNodes, logs } = values
+  const { busy, java, diskless, 'all-nodes': allNodes, logs } = values
   const checkout = system === 'kafka' ? null : system === 'tidelog' ? root : resolve(system)
   const all: Measurement[] = []
   console.log(`\n${name}, ${size} ${probe.counts}, ${system}`)
   const failure = await attempt(async () => {
-    for await (const measurement of probe.run({ size, checkout, busy, diskless, allNodes, logs })) {
+    for await (const measurement of probe.run({ size, checkout, busy, java, diskless, allNodes, logs })) {
       all.push(measurement)
       print(measurement)
     }

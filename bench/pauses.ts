@@ -6,6 +6,7 @@ import { buildBatch } from '../src/wire/build-batch.ts'
 import { KafkaClient } from '../test/support/kafka-client.ts'
 import { eventually } from '../test/support/waiting.ts'
 import { compile, type Program } from './compile.ts'
+import { javaArguments } from './java-load.ts'
 
 const everyMs = 10
 const pauseMsMax = 60_000
@@ -115,18 +116,28 @@ interface PacedLoad {
   readonly settings: readonly string[]
 }
 
-export class LibrdkafkaWatcher extends Watcher {
-  readonly name = 'librdkafka'
-  readonly #program: Program
+interface PacedClient {
+  readonly name: string
+  readonly command: readonly [string, ...string[]]
+  /** Deleted at the end. */
+  readonly compiled?: Program
+}
+
+/** A producer in another process, which sends at a fixed pace however long its acknowledgements take. */
+export class PacedWatcher extends Watcher {
+  readonly name: string
+  readonly #compiled: Program | undefined
   readonly #child: ChildProcess
   readonly #everyMs: number
 
-  private constructor(program: Program, ports: readonly number[], topic: string, load: PacedLoad) {
+  private constructor(client: PacedClient, ports: readonly number[], topic: string, load: PacedLoad) {
     super()
-    this.#program = program
+    this.name = client.name
+    this.#compiled = client.compiled
     this.#everyMs = load.everyMs
+    const [program, ...words] = client.command
     const brokers = ports.map(port => `127.0.0.1:${port}`).join()
-    const child = spawn(program.path, [brokers, topic, String(load.everyMs), String(load.partitions)], {
+    const child = spawn(program, [...words, brokers, topic, String(load.everyMs), String(load.partitions)], {
       stdio: ['pipe', 'pipe', 'inherit'],
       env: { CLIENT_SETTINGS: load.settings.join('\n'), ...process.env },
     })
@@ -140,13 +151,18 @@ export class LibrdkafkaWatcher extends Watcher {
   }
 
   /** Null, after a word about it, where it cannot be compiled. */
-  static async start(
+  static async librdkafka(
     ports: readonly number[],
     topic: string,
     load: PacedLoad = { everyMs, partitions: 1, settings: [] },
-  ): Promise<LibrdkafkaWatcher | null> {
-    const program = await compile('rdkafka-paced', ['rdkafka'])
-    return program === null ? null : new LibrdkafkaWatcher(program, ports, topic, load)
+  ): Promise<PacedWatcher | null> {
+    const compiled = await compile('rdkafka-paced', ['rdkafka'])
+    return compiled && new PacedWatcher({ name: 'librdkafka', command: [compiled.path], compiled }, ports, topic, load)
+  }
+
+  static async java(ports: readonly number[], topic: string, load: PacedLoad): Promise<PacedWatcher> {
+    const command = ['java', ...(await javaArguments()), 'Paced'] as const
+    return new PacedWatcher({ name: 'Java', command }, ports, topic, load)
   }
 
   /** The longest wait among the records that were acknowledged since `fromMs` or are still waiting. */
@@ -163,6 +179,6 @@ export class LibrdkafkaWatcher extends Watcher {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#child.stdin?.end()
     await new Promise(resolve => this.#child.once('close', resolve))
-    await this.#program[Symbol.asyncDispose]()
+    await this.#compiled?.[Symbol.asyncDispose]()
   }
 }

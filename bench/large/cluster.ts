@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { apis } from '../../src/wire/api-keys.ts'
 import { KafkaClient } from '../../test/support/kafka-client.ts'
 import { eventually } from '../../test/support/waiting.ts'
-import { LibrdkafkaWatcher } from '../pauses.ts'
+import { PacedWatcher } from '../pauses.ts'
 import { cpuMsOfAll, type Node, startNodes } from './nodes.ts'
 import { attempt, type Measurement, type Probe, type Setup, stepMsMax } from './probe.ts'
 import { ensureTopics, names, newTopics } from './requests.ts'
@@ -24,7 +24,7 @@ async function* run(setup: Setup): AsyncIterable<Measurement> {
   await using stack = new AsyncDisposableStack()
   const nodes = await startNodes(setup, stack)
   const [first, second, third] = nodes as [Node, Node, Node]
-  const producers = new Map<string, LibrdkafkaWatcher>()
+  const producers = new Map<string, PacedWatcher>()
   const busyCount = setup.busy ? Math.ceil(setup.size / 10) : 0
   const configs = setup.diskless ? { 'tidelog.flush': 'store' } : {}
   let partitions: Partition[] = []
@@ -52,7 +52,8 @@ async function* run(setup: Setup): AsyncIterable<Measurement> {
     await ensureTopics(first.port, newTopics([topic], count, 3, topic === 'busy' ? configs : {}))
     await inSync()
     const ports = nodes.map(({ port }) => port)
-    const producer = await LibrdkafkaWatcher.start(ports, topic, { everyMs, partitions: count, settings })
+    const client = setup.java && topic === 'busy' ? 'java' : 'librdkafka'
+    const producer = await PacedWatcher[client](ports, topic, { everyMs, partitions: count, settings })
     if (producer === null) throw new Error('the producers need librdkafka')
     await stack.use(producer).firstAskedAfter(performance.now() + 2_000)
     producers.set(topic, producer)

@@ -15,6 +15,7 @@ export interface Setup {
   /** Null for Apache Kafka. */
   readonly checkout: string | null
   readonly busy: boolean
+  readonly java: boolean
   readonly diskless: boolean
   readonly allNodes: boolean
   readonly logs: string | undefined
