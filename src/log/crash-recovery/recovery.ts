@@ -23,7 +23,7 @@ import {
 import { areTimesSettled } from '../../wire/record-times.ts'
 import type { LogIo } from '../disk/log-io.ts'
 import { folderOfPartition, segmentPath } from '../disk/paths.ts'
-import { syncFile, syncFolder, syncFolderIfThere } from '../disk/whole-file.ts'
+import { syncFolder, syncFolderIfThere } from '../disk/whole-file.ts'
 import type { PartitionFlusher } from '../flushing/partition-flush.ts'
 import { toProducers } from '../producers/producer-schema.ts'
 import {
@@ -330,7 +330,7 @@ class CrashRecovery {
       const kept = await this.#sound(replica, replica.progress, size)
       if (kept.flushedEnd > flushedEnd) {
         // The bytes beyond the checkpoint may never have been synced.
-        await descriptors.use(replica.logPath, 'create', file => syncFile(file, replica.logPath))
+        await descriptors.changeSynced(replica.logPath, async () => {})
         return this.#salvage(replica, kept, true)
       }
     }

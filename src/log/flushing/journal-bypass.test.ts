@@ -92,6 +92,25 @@ describe('a write of large batches that may bypass the journal', () => {
     assert.deepEqual([disk.violations, t.failures], [[], []])
   })
 
+  it('is sealed through a new descriptor if the sync of its truncation finds the disk full', async () => {
+    let previous = ''
+    let truncations = 0
+    const disk = faulty(({ kind }) => {
+      const isFull = kind === 'sync' && previous === 'truncate' && ++truncations === 1
+      previous = kind
+      return isFull ? { error: 'ENOSPC' } : null
+    })
+    const t = await TestPartition.open(disk, new Chain(), straight)
+    const batch = large()
+    await t.acknowledged(batch)
+    t.open.mayHaveRest = true
+    await t.roll()
+    await t.letFlusherRun()
+    await t.flush()
+    await checkAll(t, [batch])
+    assert.deepEqual([truncations, disk.violations, t.failures], [2, [], []])
+  })
+
   it('does not deadlock when an earlier batch waits for the flusher to free a journal file', async () => {
     const { fileBytes } = smallManager.journal
     const journal = { ...smallManager.journal, bytesMax: 4 * fileBytes }

@@ -12,7 +12,7 @@ import type { Disk } from '../../io/disk.ts'
 import { type BackgroundWriteThrottle, pieceBytes } from '../disk/background-throttle.ts'
 import type { LogIo } from '../disk/log-io.ts'
 import { cacheFolder, isSegmentFile, topicsFolder } from '../disk/paths.ts'
-import { syncFile, syncFolder, syncFolderIfThere } from '../disk/whole-file.ts'
+import { syncFolder, syncFolderIfThere } from '../disk/whole-file.ts'
 import { fromAborted } from '../segments/checkpoint.ts'
 import type { FileDescriptorCache } from '../segments/descriptors.ts'
 import { lend } from '../segments/log-cache.ts'
@@ -113,10 +113,9 @@ export class PartitionFiles {
    * end.
    */
   async #cutRest(replica: SegmentReplica): Promise<void> {
-    await this.#logManager.descriptors.use(replica.logPath, 'create', async file => {
-      await file.truncate(replica.progress.flushedBytes)
-      await syncFile(file, replica.logPath)
-    })
+    await this.#logManager.descriptors.changeSynced(replica.logPath, file =>
+      file.truncate(replica.progress.flushedBytes),
+    )
     replica.mayHaveRest = false
   }
 

@@ -66,11 +66,16 @@ export class FileDescriptorCache {
    * Writes and syncs. If the disk is full, the caller must write all chunks again. After any other failed sync the node
    * must stop.
    */
-  async writeSynced(path: string, chunks: readonly Buffer[], position: number): Promise<void> {
+  writeSynced(path: string, chunks: readonly Buffer[], position: number): Promise<void> {
+    return this.changeSynced(path, file => file.write(chunks, position))
+  }
+
+  /** The same for any change. Every sync of a cached descriptor must come through here, so that a failed one retires it. */
+  async changeSynced(path: string, change: (file: DiskFile) => Promise<void>): Promise<void> {
     await this.use(path, 'create', async file => {
       const held = this.#held.get(path)
       if (held !== undefined) held.dirty = true
-      await file.write(chunks, position)
+      await change(file)
       try {
         await syncFile(file, path)
       } catch (error) {
