@@ -70,6 +70,11 @@ const handlers: Handlers = {
     await kafka.createTopic(topic, { partitions, replicationFactor: 1, configs })
     return {}
   },
+  describeTopic: async ({ topic }) => ({ partitions: (await kafka.topic(topic).partitions()).length }),
+  async deleteTopic({ topic }) {
+    await kafka.deleteTopic(topic)
+    return {}
+  },
   async produce({ topic, codec, acks, records }) {
     if (acks === 0) throw new CannotDo('tidelog/kafka has no acks=0')
     const appended = await (acks === 1 ? unreplicated : kafka).topic(topic, { ...text, compression: codec }).produce(
@@ -109,7 +114,11 @@ const handlers: Handlers = {
     return { received: counted.received, distinct: counted.distinct }
   },
   async offsets({ topic, partition, at }) {
-    if (typeof at === 'string') throw new CannotDo('tidelog/kafka reads from either end, but does not tell its offset')
+    if (typeof at === 'string') {
+      const offset = (await kafka.topic(topic).partitions())[partition]?.[at]
+      if (offset == null) throw new Error(`the ${at} offset of ${topic}-${partition} is unknown`)
+      return { offset }
+    }
     for await (const { offset } of kafka.topic(topic, text).read({ partition, from: new Date(at) })) return { offset }
     return { offset: -1 }
   },
@@ -225,10 +234,10 @@ async function transform(fields: Fields<'transform'>): Promise<Ok<'transform'>> 
 
 function join(fields: Fields<'join'>): Ok<'join'> {
   const { group, topics, sessionTimeoutMs, instanceId, protocol, assignor } = fields
-  if ('pattern' in fields) throw new CannotDo('tidelog/kafka cannot subscribe to a pattern')
+  const pattern = 'pattern' in fields ? fields.pattern : null
   if (assignor === 'cooperative-sticky') throw new CannotDo('tidelog/kafka has no cooperative rebalancing')
   const consumer = kafka.consume(
-    topics.map(name => kafka.topic(name, text)),
+    pattern == null ? topics.map(name => kafka.topic(name, text)) : [kafka.topic(new RegExp(`^(?:${pattern})$`), text)],
     ({ topic, partition, offset, value }) =>
       member.received.push({ topic, partition, offset, value, atMs: Date.now() }),
     {
@@ -265,7 +274,7 @@ function codeOf(error: unknown): string | null {
 
 await serve({
   handlers,
-  absent: 'tidelog/kafka has no administration but createTopic',
+  absent: 'tidelog/kafka administers only topics, and tells only the lag of a group',
   codeOf,
   close: async () => void (await Promise.all(clients.map(client => client.close({ timeoutMs: closeMs })))),
 })
