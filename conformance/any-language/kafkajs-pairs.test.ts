@@ -94,8 +94,11 @@ const pairs: Pairs = {
       await send('1')
       const sending = []
       for (const id of ids.slice(1)) {
-        sending.push(send(id))
-        await (isCorrect ? sending.at(-1) : sleep(50))
+        const sent = send(id)
+        sending.push(sent)
+        // kafkajs can fail a send that meets a reconnection. That must fail this run, and not be an unhandled rejection.
+        sent.catch(() => {})
+        await (isCorrect ? sent : sleep(50))
       }
       await Promise.all(sending)
       assert.deepEqual([...new Set(await app.output())], ids)

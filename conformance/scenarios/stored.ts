@@ -11,8 +11,12 @@ const leaderMsMax = 30_000
 /** A fetch that does not wait may come back empty while the broker reads from its object store. */
 const storeMsMax = 20_000
 
-export function storedIn({ host, port }: Broker, topic: string, partition: number): Promise<StoredBatch[]> {
-  const findLeader = () => leaderOf(host, port, topic, partition)
+/** Around an outage, a shared listener closes connections, and these readers do not reconnect. So they avoid it. */
+const directLeaderOf = ({ host, port, directPort = port }: Broker, topic: string, partition: number) =>
+  leaderOf(host, directPort, topic, partition)
+
+export function storedIn(broker: Broker, topic: string, partition: number): Promise<StoredBatch[]> {
+  const findLeader = () => directLeaderOf(broker, topic, partition)
   return followingLeader({ topic, partition }, findLeader, client => client.readAll(topic, partition, 0, storeMsMax))
 }
 
@@ -31,8 +35,8 @@ export async function committedValues(broker: Broker, topic: string, partition: 
 }
 
 /** What a reader of committed records gets, in the order of the log. */
-export function committedRecords({ host, port }: Broker, topic: string, partition: number): Promise<StoredRecord[]> {
-  const findLeader = () => leaderOf(host, port, topic, partition)
+export function committedRecords(broker: Broker, topic: string, partition: number): Promise<StoredRecord[]> {
+  const findLeader = () => directLeaderOf(broker, topic, partition)
   return followingLeader({ topic, partition }, findLeader, client => readCommitted(client, topic, partition))
 }
 
