@@ -13,7 +13,7 @@ import { KafkaError } from '../api/errors.ts'
 import { type Address, addressText, type Host, type Socket, type SocketFailure } from '../api/host.ts'
 import { closedError, messageOf } from '../core/failures.ts'
 import { type Settings, secretFunctionOf } from '../core/settings.ts'
-import { Alarm } from '../core/waits.ts'
+import { Alarm, readMs } from '../core/waits.ts'
 import type { Login, Send } from './login.ts'
 import { type Request, requests } from './requests.ts'
 
@@ -79,7 +79,7 @@ export class Connection {
     this.#broker = addressText(address)
     this.#onClose = onClose
     this.#usedMs = host.clock.monotonicMs()
-    this.#alarm = new Alarm(host.clock, () => this.#checkTime())
+    this.#alarm = new Alarm(host.clock, readUntilMs => this.#checkTime(readUntilMs))
     this.#socket = host.dial(address, { onData: chunk => this.#receive(chunk), onClose: why => this.#fail(why) })
     this.#prepare(async () => {
       const { errorCode, apiKeys } = await this.#send(requests.apiVersions, {}, settings.connectTimeoutMs)
@@ -226,10 +226,11 @@ export class Connection {
     this.#alarm.setBy(this.#dueMs)
   }
 
-  #checkTime(): void {
+  #checkTime(readUntilMs: number): void {
     const oldest = this.#sent[0]
     const dueMs = oldest === undefined ? this.#preparedByMs : this.#dueMs
     if (this.#nowMs() < dueMs) this.#alarm.setBy(dueMs)
+    else if (readUntilMs < dueMs) this.#alarm.setBy(this.#nowMs() + readMs)
     else if (oldest === undefined) {
       const option = secretFunctionOf(this.#deps.settings.credentials) ?? 'token'
       this.#fail({ problem: 'the login took too long', advice: `Check the ${option} function.` })

@@ -30,16 +30,19 @@ export async function withDeadline<T>(
 /** A timer that is later than this shows that the event loop was blocked, or the process suspended. */
 export const stallMs = 100
 /** After a stall, timers run before sockets are read. An alarm waits this long for the responses that have arrived. */
-const readMs = 20
+export const readMs = 20
 
-/** One timer for the earliest of many times. The task looks for what is due, and sets the alarm again for the rest. */
+/**
+ * One timer for the earliest of many times. The task looks for what is due, and sets the alarm again for the rest.
+ * It gets the time up to which responses have been read, because a second stall can follow the wait for them.
+ */
 export class Alarm {
   readonly #clock: Clock
-  readonly #task: () => void
+  readonly #task: (readUntilMs: number) => void
   #timer: Timer | null = null
   #atMs = Number.POSITIVE_INFINITY
 
-  constructor(clock: Clock, task: () => void) {
+  constructor(clock: Clock, task: (readUntilMs: number) => void) {
     this.#clock = clock
     this.#task = task
   }
@@ -49,12 +52,13 @@ export class Alarm {
     this.#timer?.cancel()
     this.#atMs = atMs
     const nowMs = this.#clock.monotonicMs()
-    const ring = () => {
-      this.clear()
-      this.#task()
-    }
     this.#timer = this.#clock.setTimer(Math.ceil(atMs - nowMs), () => {
-      if (this.#clock.monotonicMs() - Math.max(atMs, nowMs) <= stallMs) ring()
+      const firedMs = this.#clock.monotonicMs()
+      const ring = () => {
+        this.clear()
+        this.#task(firedMs)
+      }
+      if (firedMs - Math.max(atMs, nowMs) <= stallMs) ring()
       else this.#timer = this.#clock.setTimer(readMs, ring)
     })
   }

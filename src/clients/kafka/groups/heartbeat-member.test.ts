@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { apis } from '../../../wire/api-keys.ts'
+import { waitingIntervalMs } from '../../../wire/groups/heartbeat-interval.ts'
 import { kafkaErrors } from '../../../wire/kafka-errors.ts'
 import type { Delivery, TopicPartition } from '../api/types.ts'
 import {
@@ -310,6 +311,24 @@ describe('membership with KIP-848', () => {
       }),
     )
   }
+
+  it(
+    'after a stall, the next handler waits for a heartbeat, also in a member that has only seen a rebalance',
+    rigged(one, async rig => {
+      await append(rig, [0, 1])
+      rig.network.on(apis.consumerGroupHeartbeat, async ({ forward }) => ({
+        ...(await forward()),
+        heartbeatIntervalMs: waitingIntervalMs,
+      }))
+      const heartbeats: number[] = []
+      const { has } = start(rig, {}, () => {
+        heartbeats.push(rig.network.sent(apis.consumerGroupHeartbeat).length)
+        rig.host.clock.monotonicMs = () => rig.clock.monotonicMs() + 2000
+      })
+      await has(2)
+      assert.ok(heartbeats[1]! > heartbeats[0]!, String(heartbeats))
+    }),
+  )
 
   it(
     'an outage of 10 s during a rebalance costs no member its partitions, although the heartbeats are then quicker',

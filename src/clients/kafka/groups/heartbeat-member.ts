@@ -116,7 +116,8 @@ export class HeartbeatMember implements GroupMember {
   get #terms(): SessionTerms {
     const longestMs = Math.max(this.#deps.sessionTimeoutMs, 3 * this.#usualIntervalMs)
     const sessionMs = Math.min(Math.max(6 * this.#usualIntervalMs, sessionMsMin), longestMs)
-    return { sessionMs, intervalMs: this.#usualIntervalMs }
+    // A new member may not know the usual interval yet, and must still notice a stall that delays its heartbeat.
+    return { sessionMs, intervalMs: this.#intervalMs }
   }
 
   #beginAnew(): void {
