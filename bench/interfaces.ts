@@ -85,10 +85,7 @@ if (values.write && positionals.length > 0) throw new Error('--write needs a run
 // The programs that it starts are ended at its exit.
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
 printMachine()
-const machine = describeMachine()
-  .replace('\n', '; ')
-  .replace('\n', '; ')
-  .replace(/; load before: [\d.]+/, '')
+const machine = describeMachine().replace('\n', '; ')
 await using near = await processSite(null)
 await using far = await processSite(isQuick ? 1 : 15)
 await using embedded = await embeddedSite()
