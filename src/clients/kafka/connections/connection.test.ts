@@ -25,6 +25,48 @@ function serveUpTo(rig: Rig, maxOf: (api: Api, min: number) => number | undefine
   })
 }
 
+describe('a response that has arrived during a stall counts', () => {
+  /** Leaves a call of 1 s open, whose response is read after `readMs`. Returns how to stall the client. */
+  async function withOpenCall(rig: Rig, readMs: number) {
+    let stalledMs = 0
+    rig.host.clock.monotonicMs = () => rig.nowMs + stalledMs
+    const topic = rig.connect({ requestTimeoutMs: 1000 }).topic('t')
+    await topic.produce({ value: 0 })
+    await rig.sleep(2000)
+    await topic.produce({ value: 1 }, { timeoutMs: 1000 })
+    await rig.sleep(500)
+    void rig.network.once(apis.produce, ({ forward }) => rig.sleep(readMs).then(forward))
+    const call = topic.produce({ value: 2 }, { timeoutMs: 1000 })
+    const stallAfter = (waitMs: number, ms: number) => rig.sleep(waitMs).then(() => (stalledMs += ms))
+    return { topic, call, stallAfter }
+  }
+
+  it(
+    'although a second stall follows the wait for it',
+    rigged(one, async rig => {
+      const { call, stallAfter } = await withOpenCall(rig, 528)
+      // The call before has left the alarms of the producer and the connection at about 1 s. Both then wait for responses.
+      await stallAfter(400, 200)
+      await stallAfter(110, 5000)
+      assert.equal((await call).offset, 2)
+      assert.deepEqual([rig.network.sent(apis.produce).length, rig.warnings], [3, []])
+    }),
+  )
+
+  it(
+    'although another call is cancelled first',
+    rigged(one, async rig => {
+      const { topic, call, stallAfter } = await withOpenCall(rig, 105)
+      const stop = new AbortController()
+      const other = failureOf(topic.produce({ value: 3 }, { signal: stop.signal }))
+      await stallAfter(100, 5000)
+      stop.abort()
+      assert.equal((await call).offset, 2)
+      assert.equal((await other).code, 'CANCELLED')
+    }),
+  )
+})
+
 describe('a client reconnects', () => {
   // kafkajs#907
   it(

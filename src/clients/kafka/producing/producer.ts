@@ -101,7 +101,7 @@ export class Producer {
       admit: () => this.#admitAll(),
       onClusterId: clusterId => this.#onClusterId(clusterId),
     })
-    this.#deadlines = new Alarm(host.clock, () => this.#sweep())
+    this.#deadlines = new Alarm(host.clock, readUntilMs => this.#sweep(readUntilMs))
     this.#retries = new Alarm(host.clock, this.#sender.wake)
     this.#sweepSoon = coalesced(host, () => this.#sweep())
   }
@@ -395,14 +395,14 @@ export class Producer {
     this.#sweep()
   }
 
-  /** Ends the calls that are cancelled or past their deadline. */
-  #sweep(): void {
+  /** Ends the calls that are cancelled or past their deadline. Only the alarm knows up to when responses have been read. */
+  #sweep(readUntilMs = Number.NEGATIVE_INFINITY): void {
     const nowMs = this.#cluster.host.clock.monotonicMs()
     const affected = new Set<ProducedTopic>()
     const expiries = new Map<string, TidelogError>()
     let nextMs = Number.POSITIVE_INFINITY
     for (const call of this.#calls) {
-      if (call.cancelled === null && call.deadlineMs > nowMs) {
+      if (call.cancelled === null && call.deadlineMs > readUntilMs) {
         nextMs = Math.min(nextMs, call.deadlineMs)
         continue
       }
