@@ -9,14 +9,29 @@ import { Processor, QueueModule, WorkerHost } from 'tidelog-nestjs/queue'
 const [brokers, url] = process.argv.slice(2)
 
 @Injectable()
+class Pool {
+  isOpen = true
+
+  onModuleDestroy() {
+    this.isOpen = false
+  }
+}
+
+@Module({ providers: [Pool], exports: [Pool] })
+class PoolModule {}
+
+/** A handler must keep both the providers of the root module and those of an imported one. */
+@Injectable()
 class Database {
   #isOpen = true
+
+  constructor(private readonly pool: Pool) {}
 
   async query(caller: string): Promise<string> {
     console.log(`${caller} began`)
     await once(process.stdin, 'data')
     process.stdin.pause()
-    return this.#isOpen ? 'open' : 'closed'
+    return this.#isOpen && this.pool.isOpen ? 'open' : 'closed'
   }
 
   onModuleDestroy() {
@@ -54,6 +69,7 @@ const consumer = { groupId: 'program', sessionTimeoutMs: 6000 }
 
 @Module({
   imports: [
+    PoolModule,
     QueueModule.forRoot({ url }),
     QueueModule.registerQueue({ name: 'slow-jobs', keepResultsMs: 600_000 }),
     KafkaModule.forRoot({ client: { brokers }, consumer }),
