@@ -72,10 +72,11 @@ async function rowOf(work: Work, name: string, side: Side): Promise<Row> {
   return row
 }
 
+const ratioOf = (row: Row, yardstick: Row, key: keyof typeof measures) => row[key].at(-1)! / yardstick[key].at(-1)!
+
 function summaryOf(row: Row, yardstick: Row): string[] {
-  const cpuMs = row.cpuMs.at(-1)!
-  const ratio = row === yardstick ? '' : `${inDigits(cpuMs / yardstick.cpuMs.at(-1)!)} ×`
-  return [row.side, cpuMs.toFixed(0), ratio, String(row.roundTrips.at(-1) ?? '')]
+  const ratio = row === yardstick ? '' : `${inDigits(ratioOf(row, yardstick, 'cpuMs'))} ×`
+  return [row.side, row.cpuMs.at(-1)!.toFixed(0), ratio, String(row.roundTrips.at(-1) ?? '')]
 }
 
 const unknown = asked.filter(name => !Object.hasOwn(works, name))
@@ -104,7 +105,7 @@ for (const [name, work] of Object.entries(works)) {
   }
   const cellOf = (row: Row, key: keyof typeof measures) => {
     if (row[key].length === 0) return ''
-    const ratio = row[key].at(-1)! / rows[0]![key].at(-1)!
+    const ratio = ratioOf(row, rows[0]!, key)
     if (row !== rows[0]) gaps.push({ ratio, what: `${measures[key]} of ${name}, ${row.side} beside ${rows[0]!.side}` })
     return `${row[key].map(Math.round).join(', ')} (${inDigits(ratio)} ×)`
   }

@@ -33,7 +33,7 @@ import {
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { brokerFiles, type Files, filesIn, zipOf } from './broker-files.ts'
+import { type BrokerFiles, brokerFiles, type Files, filesIn, zipOf } from './broker-files.ts'
 import { stageClient } from './client-packages.ts'
 import { compilerFor } from './compilers.ts'
 import { jarEntries, packJar } from './jar.ts'
@@ -204,8 +204,7 @@ function packPlatform(platform: Platform): void {
   const broker = brokerFiles(stage, node)
   if (just !== 'jar') packWheel(broker, tag, built)
   if (hasJar) jarBrokers.push(jarEntries(nameOf(platform), broker))
-  for (const [file, text] of broker.licenses) writeFileSync(join(stage, file), text)
-  if (just === undefined) packArchive(platform, name)
+  if (just === undefined) packArchive(platform, name, broker)
   rmSync(stage, { recursive: true })
 }
 
@@ -218,8 +217,9 @@ function addNodeLicense(home: string): void {
   rmSync(join(home, tarball))
 }
 
-function packArchive(platform: Platform, name: string): void {
+function packArchive(platform: Platform, name: string, { licenses }: BrokerFiles): void {
   const stage = join(work.path, name)
+  for (const [file, text] of licenses) writeFileSync(join(stage, file), text)
   if (platform.os === 'win32') {
     const files = [...filesIn(work.path, [`${name}/**`])].map(([inZip, path]) => [inZip, readFileSync(path)] as const)
     writeFileSync(join(built, `${name}.zip`), zipOf(new Map(files)))
