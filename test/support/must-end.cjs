@@ -15,6 +15,7 @@ const minutesMax = {
   packages: 19,
   'power-cuts': 14,
   operations: 8,
+  'other-stores': 9,
   kubernetes: 14,
   degraded: 14,
   producers: 14,
