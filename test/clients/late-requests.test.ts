@@ -30,14 +30,18 @@ async function start(dir: string, hasOneAddress = false): Promise<Machines> {
   return cluster
 }
 
-async function coordinatorAt(cluster: Machines, nodeId: number): Promise<number> {
-  // Behind one address, Metadata does not name the real leaders.
+async function segmentsAt(cluster: Machines, nodeId: number) {
   const path = `/api/v1/topics/${transactionTopicName}/segments`
-  const { partitions } = await json<{ partitions: { segments: { writer: number }[] }[] }>(
+  const { partitions } = await json<{ partitions: { segments: { writer: number; sealReason?: string }[] }[] }>(
     cluster.node(nodeId).httpPort,
     path,
   )
-  return partitions[0]?.segments.at(-1)?.writer ?? -1
+  return partitions[0]?.segments ?? []
+}
+
+/** Behind one address, Metadata does not name the real leaders. */
+async function coordinatorAt(cluster: Machines, nodeId: number): Promise<number> {
+  return (await segmentsAt(cluster, nodeId)).at(-1)?.writer ?? -1
 }
 
 async function moveTo(cluster: Machines, leader: number): Promise<void> {
@@ -78,6 +82,8 @@ it('a coordinator that was replaced while it stood still refuses the aborts that
   await using dir = await tempDir()
   await using cluster = await start(dir.path)
   const former = cluster.node(await coordinatorAt(cluster, 1))
+  // The assignment keeps the balancer away. After a hand-over, the node would forward these aborts.
+  await moveTo(cluster, former.nodeId)
   await using old = await KafkaClient.connect(former.port)
   const producer = await producerAt(old)
   await producer.begin(old)
@@ -91,6 +97,7 @@ it('a coordinator that was replaced while it stood still refuses the aborts that
       next = await coordinatorAt(cluster, nextOf(former.nodeId))
       return next > 0 && next !== former.nodeId
     })
+    assert.equal((await segmentsAt(cluster, nextOf(former.nodeId))).at(-2)?.sealReason, 'recovery')
     await using fresh = await KafkaClient.connect(cluster.node(next).port)
     await producer.abort(fresh)
     await producer.begin(fresh)

@@ -1,5 +1,6 @@
 /** As `planned-moves.test.ts`, with a move by the balancer. It acts only after half a minute of uneven load, which is too slow for `.ci/run`. */
 import { it } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Kafka, logLevel, Partitioners } from 'kafkajs'
 import { createTopic, Producers, topic, waitMsMax } from '../support/js-producers.ts'
 import { KafkaClient } from '../support/kafka-client.ts'
@@ -31,10 +32,12 @@ it(
     await producer.connect()
     const before = await countMoves(cluster)
     const hasMoved = async () => {
-      await producer.send({ topic, messages: busy.map(partition => ({ ...bulk, partition })) })
-      return (await countMoves(cluster)) > before
+      const messages = busy.map(partition => ({ ...bulk, partition }))
+      // One after the other, they would keep the load of a slow machine below what the balancer notices.
+      const [moves] = await Promise.all([countMoves(cluster), producer.send({ topic, messages }), sleep(bulkEveryMs)])
+      return moves > before
     }
-    await eventually(waitMsMax, 'a move by the balancer', hasMoved, bulkEveryMs)
+    await eventually(waitMsMax, 'a move by the balancer', hasMoved, 0)
     await assertUnnoticed(t, cluster, producers)
   }),
 )
