@@ -11,6 +11,7 @@ const { isMainThread } = require('node:worker_threads')
 const minutesMax = {
   'any-language': 14,
   applications: 14,
+  clients: 8,
   image: 19,
   packages: 19,
   'power-cuts': 14,
