@@ -34,7 +34,7 @@ export const language: Language = {
         // So that the cache can be removed like any folder.
         GOFLAGS: '-modcacherw -mod=readonly -buildvcs=false',
       }),
-      minutesMax: 4,
+      minutesMax: 8,
       makes: clients.map(each => program(folders, each.client)),
     },
   ],
