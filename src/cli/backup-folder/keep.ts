@@ -115,12 +115,23 @@ async function betweenRestores(series: readonly Backup[], checks: BackupChecks):
   return periods
 }
 
-/** The value of `restores` for a new backup. It is stored, because a cluster's ids soon pass those that it abandoned. */
-export async function restoresAfter(earlier: readonly Backup[], now: History | null, checks: BackupChecks) {
+/**
+ * The value of `restores` for a new backup. It is stored, because a cluster's ids soon pass those that it abandoned.
+ * Backups of earlier releases lack it, so a restore may lie anywhere between now and the newest backup that has it.
+ */
+export async function restoresAfter(
+  earlier: readonly Backup[],
+  now: History | null,
+  checks: Pick<BackupChecks, 'historyOf'>,
+) {
   const restores = earlier.find(backup => backup.restores !== undefined)?.restores ?? 0
+  let after = now
   for (const backup of earlier) {
     const before = await checks.historyOf(backup)
-    if (before !== null) return now !== null && wasRestored(before, now) ? restores + 1 : restores
+    if (before === null) continue
+    if (after !== null && wasRestored(before, after)) return restores + 1
+    if (backup.restores !== undefined) break
+    after = before
   }
   return restores
 }
