@@ -35,7 +35,7 @@ describe('a response that has arrived during a stall counts', () => {
     await rig.sleep(2000)
     await topic.produce({ value: 1 }, { timeoutMs: 1000 })
     await rig.sleep(500)
-    void rig.network.once(apis.produce, ({ forward }) => rig.sleep(readMs).then(forward))
+    void rig.network.once(apis.produce, ({ forward }) => rig.sleep(readMs).then(() => forward()))
     const call = topic.produce({ value: 2 }, { timeoutMs: 1000 })
     const stallAfter = (waitMs: number, ms: number) => rig.sleep(waitMs).then(() => (stalledMs += ms))
     return { topic, call, stallAfter }
