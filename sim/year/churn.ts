@@ -101,12 +101,15 @@ export class Churn {
   /** A test run with a topic of its own. Every other one deletes only the topic. */
   async #useQueue(name: string): Promise<void> {
     await this.#work(name, name, name)
-    await this.#client.call('find', gateway => queuesOf(gateway).job(name, { topic: name, id: name }))
+    const found = await this.#client.call('find', gateway => queuesOf(gateway).job(name, { topic: name, id: name }))
     await this.#client.call('schedule', ({ schedules }) =>
       schedules.set(name, name, { everyMs: 60_000, skipWhileUnfinishedIn: name }, { value: null }),
     )
     await this.#client.call('commit', gateway => gateway.commit('cron', name, 0, 0 as Offset))
     if (this.#round % 2 === 0) {
+      // A take whose response was lost has locked the job. Until that lock expires, the queue is rightly not deleted.
+      if (found.error === 'NONE' && found.job?.state === 'locked')
+        await this.#cluster.sleep((found.job.untilMs ?? 0) - this.#cluster.scheduler.wallMs)
       const remove = (gateway: Gateway) => gateway.withContext('delete', context => deleteGroup(context, name))
       await this.#client.call('delete a queue', remove, 'GROUP_ID_NOT_FOUND')
       await this.#client.call('remove a schedule', ({ schedules }) => schedules.remove(name, name))

@@ -85,8 +85,7 @@ export async function startFromCopy(
   for (const nodeId of run.nodeIds) run.wipe(nodeId)
   // Lets the dead nodes' in-flight requests finish.
   await run.pass(2000)
-  bucket.objects.clear()
-  for (const [key, object] of objects) bucket.objects.set(key, object)
+  bucket.restore(objects)
   run.forgetMetadata()
   run.offsetReuse.forget()
   for (const nodeId of run.nodeIds) run.start(nodeId)

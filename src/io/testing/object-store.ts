@@ -102,9 +102,11 @@ export class SimulatedBucket {
   readonly #prng: Prng
   readonly #hooks: BucketHooks
   /** The checksum of every key ever written. A key must keep the same content, even after its deletion. */
-  readonly #contents = new Map<string, number>()
+  #contents = new Map<string, number>()
   /** The process that wrote each key. Two processes must never write the same key, even with equal bytes. */
-  readonly #givers = new Map<string, object>()
+  #givers = new Map<string, object>()
+  /** Both of these, as the original cluster left them. */
+  #original: { readonly contents: Map<string, number>; readonly givers: Map<string, object> } | null = null
   /**
    * How many more reads of each part of an object return intact bytes. It is set after a damaged response, so that a
    * retry can succeed.
@@ -124,6 +126,18 @@ export class SimulatedBucket {
     this.weather = fairWeather
     this.trouble = null
     this.troubleOf.clear()
+  }
+
+  /**
+   * Stands for a new bucket with a restored backup. Its cluster must not reuse a key of the original one. It may reuse
+   * those of an earlier restore, which had another bucket and began from the same era.
+   */
+  restore(objects: ReadonlyMap<string, StoredObject>): void {
+    this.#original ??= { contents: this.#contents, givers: this.#givers }
+    this.#contents = new Map(this.#original.contents)
+    this.#givers = new Map(this.#original.givers)
+    this.objects.clear()
+    for (const [key, object] of objects) this.objects.set(key, object)
   }
 
   lose(key: string): void {
