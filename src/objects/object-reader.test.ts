@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { TidelogError } from '../base/errors.ts'
-import type { Offset } from '../base/ids.ts'
+import type { NodeId, Offset } from '../base/ids.ts'
 import { flattenRope, ropeOf, sliceRope } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
+import { partitionRef } from './keys.ts'
 import type { ObjectRead } from './object-reader.ts'
 import { keyOf, partition, readOn, type TieredLog, tieredLog } from './testing/objects.ts'
 
@@ -175,6 +176,22 @@ describe('reading from the object store', () => {
     assert.equal(log.store.asked.length, 3)
     assert.equal(log.damage.length, 1)
     assert.equal((await read(log, second.base)).kind, 'records')
+  })
+
+  it('does not report an object as lost that only stale metadata names', async () => {
+    const log = tieredLog({ objects: [{ batches: 2, batchBytes: 100 }] })
+    const [range] = log.ranges as [(typeof log.ranges)[number]]
+    let archive = [{ ...range, object: partitionRef({ nodeId: 1 as NodeId, incarnation: 1, number: 0 }) }]
+    const request = { from: range.base, bytesMax: mib, minOne: true, waitMs: 500 }
+    const outcome = async () => (await log.reader.read(partition, () => ({ archive }), request)).kind
+    log.metadata.confirm = async () => false
+    assert.equal(await outcome(), 'late')
+    log.metadata.confirm = async () => {
+      archive = [range]
+      return true
+    }
+    assert.deepEqual([await outcome(), await outcome()], ['late', 'records'])
+    assert.deepEqual(log.damage, [])
   })
 
   it('finds the batches at or after a timestamp without reading the others', async () => {

@@ -76,6 +76,8 @@ export interface ObjectReaderOptions {
   /** The rate limit for reads from the store. Absent for no limit. */
   readonly bytesPerSecondMax?: () => number
   readonly onDamage: (damage: ObjectCorruption) => void
+  /** Brings the metadata up to date, and resolves to whether that has succeeded. */
+  readonly confirmMetadata: () => Promise<boolean>
   /** Overwrites released memory, to expose a use after release. */
   readonly wipesMemory?: boolean
 }
@@ -260,9 +262,10 @@ export class ObjectReader {
     untilMs: number,
     budget?: FetchBudget,
   ): Promise<TieredPart | ObjectReadMiss> {
+    const currentRange = () => segments(from)?.archive.find(({ base, end }) => base <= from && from < end)
     let lost: RangeInStore | null = null
     for (let check = 1; check <= checksMax; check++) {
-      const range = segments(from)?.archive.find(({ base, end }) => base <= from && from < end)
+      const range = currentRange()
       if (range === undefined) return late
       const { clusterId, clock } = this.#options
       const key = partitionObjectKey({ clusterId, partition: id, base: range.base, object: range.object })
@@ -276,6 +279,8 @@ export class ObjectReader {
       if (part !== 'missing') return this.#miss(part, range.end)
     }
     const { key, range } = lost as RangeInStore
+    // While this node was paused or cut off, the cluster may have replaced the object and deleted it.
+    if (!(await this.#options.confirmMetadata()) || currentRange()?.object !== range.object) return late
     this.#missing.note(key, 'missing')
     const sentence = `the object ${key} is missing`
     this.#options.onDamage({ partition: id, from: range.base, to: range.end, sentence })

@@ -27,7 +27,7 @@ import type { NodeProblem } from '../../wire/internal/cluster-findings.ts'
 import type { LostObjects, Sweeping } from '../api/services.ts'
 import type { TableStore } from '../api/table-store.ts'
 import { ObjectCleaner } from './cleaner.ts'
-import type { TieringDeps, TieringTask } from './deps.ts'
+import { confirmMetadata, type TieringDeps, type TieringTask } from './deps.ts'
 import { TieringDisablement } from './disablement.ts'
 import { draftRemoval } from './drafts.ts'
 import { LocalRetention } from './local-retention.ts'
@@ -120,6 +120,7 @@ export class Tiering {
       cacheBytes: options.settings.blockCacheBytes,
       bytesPerSecondMax: () => options.settings.fetchBytesPerSecond,
       onDamage: damage => this.#tellDamage(damage),
+      confirmMetadata: () => confirmMetadata(options),
     })
     this.tables = {
       store: this.deps.storeFor('table'),

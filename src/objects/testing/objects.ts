@@ -55,6 +55,8 @@ export interface TieredLog {
   readonly segments: TieredSegments
   readonly ranges: readonly UploadedRange[]
   readonly damage: readonly ObjectCorruption[]
+  /** A test replaces `confirm` to make the metadata stale. */
+  readonly metadata: { confirm: () => Promise<boolean> }
   /** As acknowledged, one behind the other. */
   readonly batches: readonly Buffer[]
   readonly end: Offset
@@ -91,6 +93,7 @@ export function tieredLog({
     })
     return range as UploadedRange
   })
+  const metadata = { confirm: async () => true }
   const reader = new ObjectReader({
     store,
     clock,
@@ -98,12 +101,13 @@ export function tieredLog({
     cacheBytes,
     wipesMemory: true,
     onDamage: one => damage.push(one),
+    confirmMetadata: () => metadata.confirm(),
   })
   const segments: TieredSegments = offset => {
     const range = ranges.find(({ base, end }) => base <= offset && offset < end)
     return range === undefined ? null : { archive: [range] }
   }
-  return { clock, store, reader, segments, ranges, damage, batches, end: (batches.length * 2) as Offset }
+  return { clock, store, reader, segments, ranges, damage, batches, metadata, end: (batches.length * 2) as Offset }
 }
 
 export function keyOf({ base, object }: UploadedRange, index = 0): string {
