@@ -4,7 +4,9 @@ import { TidelogError } from '../base/errors.ts'
 import type { NodeId, Offset } from '../base/ids.ts'
 import { flattenRope, ropeOf, sliceRope } from '../base/rope.ts'
 import fc from '../base/testing/fast-check.ts'
+import { loadParts } from './directory.ts'
 import { partitionRef } from './keys.ts'
+import type { ObjectPart } from './object-format.ts'
 import type { ObjectRead } from './object-reader.ts'
 import { keyOf, partition, readOn, type TieredLog, tieredLog } from './testing/objects.ts'
 
@@ -192,6 +194,22 @@ describe('reading from the object store', () => {
     }
     assert.deepEqual([await outcome(), await outcome()], ['late', 'records'])
     assert.deepEqual(log.damage, [])
+  })
+
+  it('does not take the transactions of an object for lost because it was deleted after its directory was cached', async () => {
+    const log = tieredLog({ objects: [{ batches: 2, batchBytes: 100 }] })
+    const [range] = log.ranges as [(typeof log.ranges)[number]]
+    const key = keyOf(range)
+    const [part] = (await loadParts(log.store, key, range)) as [ObjectPart]
+    // As release 0.2.0 could write it: only a scan finds the transactions.
+    log.reader.noteObject(key, [{ ...part, isChecked: false, producers: [] }])
+    log.store.objects.delete(key)
+    const lookUp = () => log.reader.transactionsAt(partition, log.segments, range.base, 500)
+    log.metadata.confirm = async () => false
+    await assert.rejects(lookUp(), { code: 'OVERLOADED' })
+    await assert.rejects(lookUp(), { code: 'OVERLOADED' })
+    log.metadata.confirm = async () => true
+    assert.deepEqual(await lookUp(), { known: null, end: range.end })
   })
 
   it('finds the batches at or after a timestamp without reading the others', async () => {

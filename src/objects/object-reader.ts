@@ -248,7 +248,10 @@ export class ObjectReader {
       const lastPart = await this.#partAt(id, segments, last.base, untilMs)
       if (!('kind' in lastPart) && lastPart.knowsProducers) return { known: noneKnown, end }
     }
-    return { known: await this.#scans.transactionsOf(part, Math.max(untilMs - clock.monotonicMs(), 0)), end }
+    const known = await this.#scans.transactionsOf(part, Math.max(untilMs - clock.monotonicMs(), 0))
+    if (known !== 'missing') return { known, end }
+    this.#forget(part)
+    throw new TidelogError('OVERLOADED', 'the object may have been replaced')
   }
 
   /**
@@ -297,10 +300,14 @@ export class ObjectReader {
     const taking = this.#loads.take(part, block, untilMs - this.#options.clock.monotonicMs())
     const taken = taking instanceof Promise ? await taking : taking
     if (typeof taken !== 'string') return taken
-    // The object existed when its directory was cached. Forget the directory, so that the next read resolves the object
-    // again.
-    if (taken === 'missing') this.#directories.forget(directoryName(part.key, part.blocks[0]?.position))
-    return taken === 'missing' ? late : this.#miss(taken, block.end)
+    if (taken !== 'missing') return this.#miss(taken, block.end)
+    this.#forget(part)
+    return late
+  }
+
+  /** For an object that has gone since its directory was cached: `#partAt` decides at the next read whether it is lost. */
+  #forget(part: TieredPart): void {
+    this.#directories.forget(directoryName(part.key, part.blocks[0]?.position))
   }
 
   /** Whether a read may start a GET that leads to a block of `bytes`. */

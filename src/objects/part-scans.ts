@@ -25,6 +25,8 @@ import { isValidBlock, needsScan, type PlacedBlock, type TieredPart, tieredPart 
 import type { RetryingStoreGets } from './store-gets.ts'
 
 type Store = Pick<ObjectStore, 'get'>
+/** Null if corruption hides the outcome of a transaction. */
+type Scanned = SegmentTransactions | null | 'missing'
 
 /** The size of one GET, which is then scanned without yielding to the event loop. */
 const pieceBytesMax = 2 << 20
@@ -37,22 +39,22 @@ const scansMax = 64
 export class ObjectTransactionScanner {
   readonly #gets: RetryingStoreGets
   readonly #clock: Clock
-  readonly #scans = new BoundedMap<string, Promise<SegmentTransactions | null>>(scansMax)
+  readonly #scans = new BoundedMap<string, Promise<Scanned>>(scansMax)
 
   constructor(gets: RetryingStoreGets, clock: Clock) {
     this.#gets = gets
     this.#clock = clock
   }
 
-  /** Returns null if corruption hides the outcome of a transaction. Rejects with OVERLOADED after `waitMs`. */
-  async transactionsOf(part: TieredPart, waitMs: number): Promise<SegmentTransactions | null> {
+  /** Rejects with OVERLOADED after `waitMs`. */
+  async transactionsOf(part: TieredPart, waitMs: number): Promise<Scanned> {
     const scan = this.#scans.get(part.key) ?? this.#begin(part)
     this.#scans.set(part.key, scan)
     const timedOut = () => new TidelogError('OVERLOADED', 'the read from the object store timed out')
     return await within(this.#clock, waitMs, scan, timedOut)
   }
 
-  async #begin(part: TieredPart): Promise<SegmentTransactions | null> {
+  async #begin(part: TieredPart): Promise<Scanned> {
     const get = (key: string, range: ObjectRange) => {
       const askedMs = this.#clock.monotonicMs()
       return this.#gets.get({ key, range, askedMs: () => askedMs })
@@ -64,7 +66,7 @@ export class ObjectTransactionScanner {
       return found
     } catch (error) {
       this.#scans.delete(part.key)
-      if (isOfObject(error)) return null
+      if (isOfObject(error)) return (error as TidelogError).code === 'STORE_MISSING' ? 'missing' : null
       throw error
     }
   }

@@ -25,7 +25,7 @@ import type { ObjectPart } from '../../objects/object-format.ts'
 import { tieredPart, transactionsOf } from '../../objects/object-part.ts'
 import { completePart, endTimesOf, piecesOf, readPiece } from '../../objects/part-scans.ts'
 import { producersAtEnd } from '../../objects/producers-at-end.ts'
-import type { TieringDeps } from '../tiering/deps.ts'
+import { confirmMetadata, type TieringDeps } from '../tiering/deps.ts'
 
 type GetResult = Awaited<ReturnType<ObjectStore['get']>>
 
@@ -102,10 +102,11 @@ export class UploadedSegmentReader {
     const chain = this.#deps.node().metadata.partition(this.#id)?.chain ?? []
     const archive = chain.slice(0, chain.indexOf(segment) + 1).flatMap(one => one.archive)
     const endedMs = endTimesOf(chain)
-    const partsOf = async (range: UploadedRange) => {
-      const part = await this.#again(range, () => this.#partOf(range))
-      return [await completePart(this.#store, this.#keyOf(range), part, endedMs.get(range.end) ?? null)]
-    }
+    const partsOf = (range: UploadedRange) =>
+      this.#again(range, async () => {
+        const part = await this.#partOf(range)
+        return [await completePart(this.#store, this.#keyOf(range), part, endedMs.get(range.end) ?? null)]
+      })
     const isComplete = isDiskless(segment) && segment.sealReason !== 'forced recovery'
     return producersAtEnd(archive.reverse(), segment.end as Offset, partsOf, isComplete)
   }
@@ -153,7 +154,9 @@ export class UploadedSegmentReader {
       } catch (error) {
         if (!isOfObject(error)) throw error
         this.#tail = null
-        // An object that the metadata no longer refers to may be deleted at any time, which is not corruption.
+        // An object that the metadata no longer refers to may be deleted at any time, which is not corruption. Only
+        // current metadata can rule that out.
+        if (reads === readsMax && !(await confirmMetadata(this.#deps))) throw new SegmentDeleted()
         const chain = this.#deps.node().metadata.partition(this.#id)?.chain ?? []
         const isNamed = chain.some(one => one.state === 'sealed' && one.archive.some(range => range.object === object))
         if (!isNamed) throw new SegmentDeleted()

@@ -384,5 +384,5 @@ function replicaOf(log: PartitionLog, { id }: SealedSegment): SegmentReplica {
   return replica
 }
 
-/** Not a failure: the segment was deleted meanwhile, with its topic or by retention. */
+/** Not a failure: the segment was deleted meanwhile, with its topic or by retention, or may have been. */
 export class SegmentDeleted extends Error {}
