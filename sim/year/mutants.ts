@@ -54,7 +54,7 @@ export const yearMutants: readonly NodesMutant[] = [
     'replica.expireProducers(beforeMs)',
     '{}',
   ]),
-  bug('a leader remembers every add', season, 'Generation.batches', [
+  bug('a leader remembers every add', season, 'Period.batches', [
     'services/queues/dedup/add-cache.ts',
     'this.#young = new Period()',
     '',
