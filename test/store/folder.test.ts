@@ -1,11 +1,13 @@
 /** The folder as an object store. */
 import assert from 'node:assert/strict'
 import { renameSync } from 'node:fs'
-import { mkdir, readdir, rename, rmdir, utimes, writeFile } from 'node:fs/promises'
+import fs, { mkdir, readdir, rename, rmdir, utimes, writeFile } from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { describe, it } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Clock } from '../../src/io/clock.ts'
+import { ManualClock } from '../../src/io/testing/clock.ts'
 import { nodeClock } from '../../src/platform/clock.ts'
 import { FolderStore } from '../../src/platform/store/folder.ts'
 import { openStore } from '../../src/platform/store/open.ts'
@@ -47,6 +49,35 @@ describe('a folder as an object store', () => {
     assert.deepEqual(await readdir(folder.path), ['volume-away'])
     await rename(`${path}-away`, path)
     assert.equal((await store.get('a/b', { last: 1 })).size, 1)
+  })
+
+  it('times out when one file system call hangs, but not when many are slow', async test => {
+    await using folder = await tempDir()
+    const clock = new ManualClock()
+    const store = await FolderStore.open(folder.path, clock, defaultTimeLimits)
+    await store.found()
+    const keys = Array.from({ length: 8 }, (_, i) => `a/${i}/b/c/d`)
+    for (const i of keys.keys()) await writeFile(join(folder.path, '.unfinished', String(i)), '')
+    let callMs = 2000
+    for (const name of ['open', 'readdir', 'stat', 'unlink'] as const) {
+      const real = fs[name] as (...args: unknown[]) => unknown
+      test.mock.method(fs, name, (...args: unknown[]) => {
+        clock.advance(callMs)
+        return real(...args)
+      })
+    }
+    syncBuiltinESMExports()
+    test.after(() => {
+      test.mock.restoreAll()
+      syncBuiltinESMExports()
+    })
+
+    for (const key of keys) await put(store, key, 'x')
+    assert.equal((await store.list('a/', '')).entries.length, keys.length)
+    assert.deepEqual(await store.remove(keys), [])
+    await store.removeDrafts(0)
+    callMs = defaultTimeLimits.baseMs
+    await assert.rejects(store.list('a/', ''), { code: 'STORE_UNKNOWN', message: /did not respond within 10000 ms/ })
   })
 
   it('counts as unavailable, not as empty, while its volume is unmounted', async () => {

@@ -32,6 +32,8 @@ const leftoverMsMin = 24 * 3_600_000
 const folderIsGone = 'the folder is gone'
 
 type IfMissing = 'STORE_MISSING' | 'STORE_BUSY'
+/** Restarts the timeout. A request may take thousands of file system calls, and a slow file server is not down. */
+type OnProgress = () => void
 
 export class FolderStore implements ObjectStore {
   readonly #root: string
@@ -47,8 +49,8 @@ export class FolderStore implements ObjectStore {
 
   static async open(path: string, clock: Clock, limits: TimeLimits): Promise<FolderStore> {
     const store = new FolderStore(resolve(path), clock, limits)
-    await store.#try(0, 'opening it', async () => {
-      if (await store.#isThere()) await store.#removeDrafts(leftoverMsMin).catch(() => undefined)
+    await store.#try(0, 'opening it', async onProgress => {
+      if (await store.#isThere()) await store.#removeDrafts(leftoverMsMin, onProgress).catch(() => undefined)
     })
     return store
   }
@@ -62,12 +64,13 @@ export class FolderStore implements ObjectStore {
     if (crc32cOfRope(body, 0, body.length) !== crc32c) {
       return Promise.reject(new TidelogError('STORE_BUSY', `${key}: the bytes do not match their checksum`))
     }
-    return this.#try(body.length, `writing ${key}`, async () => {
+    return this.#try(body.length, `writing ${key}`, async onProgress => {
       const path = join(this.#root, key)
       const draft = join(this.#root, unfinished, randomUUID())
       try {
         await writeWhole(draft, body, key.includes('/') ? 0o644 : 0o640)
-        return await this.#publish(draft, path, onlyNew)
+        onProgress()
+        return await this.#publish(draft, path, onlyNew, onProgress)
       } finally {
         // Remove the temporary file. This fails harmlessly if the file was renamed to its key.
         await unlink(draft).catch(() => undefined)
@@ -75,7 +78,7 @@ export class FolderStore implements ObjectStore {
     })
   }
 
-  async #publish(draft: string, path: string, onlyNew: boolean): Promise<'stored' | 'exists'> {
+  async #publish(draft: string, path: string, onlyNew: boolean, onProgress: OnProgress): Promise<'stored' | 'exists'> {
     // Deleting a folder's last object also removes the folder. That can happen between creating the folder and linking
     // the file, so retry.
     for (let attempt = 1; ; attempt++) {
@@ -91,7 +94,7 @@ export class FolderStore implements ObjectStore {
       }
       // Sync even if the object already exists: the earlier put that created it may have failed before its sync, and
       // the caller relies on the object being durable.
-      await this.#syncToRoot(dirname(path))
+      await this.#syncToRoot(dirname(path), onProgress)
       return outcome
     }
   }
@@ -117,8 +120,11 @@ export class FolderStore implements ObjectStore {
    * Syncs the object's folder and all its parents up to the root. Another request or process may have created one of
    * them and not synced it yet.
    */
-  async #syncToRoot(folder: string): Promise<void> {
-    for (let at = folder; at !== this.#root; at = dirname(at)) await syncFolder(at)
+  async #syncToRoot(folder: string, onProgress: OnProgress): Promise<void> {
+    for (let at = folder; at !== this.#root; at = dirname(at)) {
+      await syncFolder(at)
+      onProgress()
+    }
     await syncFolder(this.#root)
   }
 
@@ -142,18 +148,18 @@ export class FolderStore implements ObjectStore {
 
   list(folder: string, after: ListStart) {
     invariant(typeof after === 'string', 'a folder store gives no continuation tokens')
-    return this.#try(0, `listing ${folder}`, async () => {
+    return this.#try(0, `listing ${folder}`, async onProgress => {
       const entries: ObjectEntry[] = []
       await this.#checkThere()
       // Collect one entry more than a page holds, to learn whether more pages follow.
-      await this.#walk('', { folder, after }, entries)
+      await this.#walk('', { folder, after }, entries, onProgress)
       await this.#checkThere()
       const isAll = entries.length <= listedMax
       return { entries: entries.slice(0, listedMax), isAll, storeTimeMs: this.#clock.nowMs() }
     })
   }
 
-  async #walk(parent: string, wanted: Listing, found: ObjectEntry[]): Promise<void> {
+  async #walk(parent: string, wanted: Listing, found: ObjectEntry[], onProgress: OnProgress): Promise<void> {
     const children = await readdir(join(this.#root, parent), { withFileTypes: true }).catch(error => {
       // A missing subfolder was removed during the listing, and counts as empty. A missing root is an error.
       if (parent !== '' && systemCode(error) === 'ENOENT') return []
@@ -166,7 +172,8 @@ export class FolderStore implements ObjectStore {
       .sort(compareKeys)
     for (const key of keys) {
       if (found.length > listedMax) return
-      if (key.endsWith('/')) await this.#walk(key, wanted, found)
+      onProgress()
+      if (key.endsWith('/')) await this.#walk(key, wanted, found, onProgress)
       else found.push(...(await this.#entryOf(key)))
     }
   }
@@ -184,7 +191,7 @@ export class FolderStore implements ObjectStore {
   remove(keys: readonly string[]): Promise<readonly string[]> {
     for (const key of keys) checkKey(key)
     if (keys.length > removedMax) return Promise.reject(new TidelogError('STORE_UNFIT', 'too many keys to remove'))
-    return this.#try(0, 'removing objects', async () => {
+    return this.#try(0, 'removing objects', async onProgress => {
       await this.#checkThere()
       const failed: string[] = []
       let why: string | null = null
@@ -197,8 +204,12 @@ export class FolderStore implements ObjectStore {
           why = systemCode(error) ?? 'no reason given'
         })
         folders.add(dirname(path))
+        onProgress()
       }
-      for (const folder of folders) await this.#leave(folder)
+      for (const folder of folders) {
+        await this.#leave(folder)
+        onProgress()
+      }
       await this.#checkThere()
       this.traits.deleteError = why
       return failed
@@ -244,14 +255,15 @@ export class FolderStore implements ObjectStore {
   async close(): Promise<void> {}
 
   removeDrafts(ageMs: number): Promise<void> {
-    return this.#try(0, 'removing unfinished objects', () => this.#removeDrafts(ageMs))
+    return this.#try(0, 'removing unfinished objects', onProgress => this.#removeDrafts(ageMs, onProgress))
   }
 
   /** Tries every draft before it reports a failure. The folder itself stays, because it shows that the store is there. */
-  async #removeDrafts(ageMs: number): Promise<void> {
+  async #removeDrafts(ageMs: number, onProgress: OnProgress): Promise<void> {
     const folder = join(this.#root, unfinished)
     let failure: unknown
     for (const name of await readdir(folder)) {
+      onProgress()
       const path = join(folder, name)
       try {
         const found = await stat(path)
@@ -290,9 +302,14 @@ export class FolderStore implements ObjectStore {
    * missing object. Any other request has raced with a process that was creating or removing a folder, and can be
    * retried.
    */
-  async #try<T>(bytes: number, doing: string, work: () => Promise<T>, ifMissing: IfMissing = 'STORE_BUSY'): Promise<T> {
+  async #try<T>(
+    bytes: number,
+    doing: string,
+    work: (onProgress: OnProgress) => Promise<T>,
+    ifMissing: IfMissing = 'STORE_BUSY',
+  ): Promise<T> {
     try {
-      return await withinTime(this.#clock, this.#limits, bytes, doing, work())
+      return await withinTime(this.#clock, this.#limits, bytes, doing, work)
     } catch (error) {
       if (error instanceof TidelogError) throw error
       const { code, why } = await this.#meaningOf(error, ifMissing)

@@ -8,7 +8,6 @@
 
 import { TidelogError } from '../../base/errors.ts'
 import type { Clock, Timer } from '../../io/clock.ts'
-import { within } from '../../io/waits.ts'
 
 export interface TimeLimits {
   readonly baseMs: number
@@ -60,17 +59,22 @@ export class InactivityTimer {
 }
 
 /**
- * Returns the result of `work`, or rejects with `STORE_UNKNOWN` on a timeout. The work is not cancelled: it continues,
- * and its outcome is ignored.
+ * Returns the result of `work`, or rejects with `STORE_UNKNOWN` if it reports no progress in time. The work is not
+ * cancelled: it continues, and its outcome is ignored.
  */
 export function withinTime<T>(
   clock: Clock,
   limits: TimeLimits,
   bytes: number,
   doing: string,
-  work: Promise<T>,
+  work: (onProgress: () => void) => Promise<T>,
 ): Promise<T> {
   const limitMs = limitMsOf(limits, bytes)
   const timedOut = () => new TidelogError('STORE_UNKNOWN', `the store did not respond within ${limitMs} ms, ${doing}`)
-  return within(clock, limitMs, work, timedOut)
+  return new Promise((resolve, reject) => {
+    const silence = new InactivityTimer(clock, limitMs, () => reject(timedOut()))
+    work(() => silence.progress())
+      .finally(() => silence.cancel())
+      .then(resolve, reject)
+  })
 }

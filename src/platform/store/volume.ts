@@ -27,7 +27,7 @@ export class FolderJournalVolume implements Volume {
 
   async open(newId: string | null): Promise<MountedVolume | null> {
     try {
-      return await withinTime(this.#clock, defaultTimeLimits, 0, `opening ${this.path}`, this.#open(newId))
+      return await withinTime(this.#clock, defaultTimeLimits, 0, `opening ${this.path}`, () => this.#open(newId))
     } catch (error) {
       if (error instanceof TidelogError) throw error
       throw new TidelogError('STORE_UNFIT', (error as Error).message, error)
