@@ -29,12 +29,14 @@ export function journalNow(live: readonly JournalFile[], at: Pick<JournalPositio
 }
 
 export function replicaFilesNow(replica: SegmentReplica): FileNow[] {
-  const { logPath, sealPath, isFlushed, hasFile, bytes, held } = replica
+  const { logPath, sealPath, isFlushed, hasFile, bytes, progress, batches } = replica
   if (isFlushed) {
     return [
       { path: logPath, end: null, bytes },
       { path: sealPath, end: null, bytes: 0 },
     ]
   }
-  return hasFile && held.bytes > 0 ? [{ path: logPath, end: held.bytes, bytes: held.bytes }] : []
+  // Memory forgets truncated and dropped batches before the journal does, and until then recovery looks for them.
+  const end = Math.max(progress.flushedBytes, batches.heldBytesMax)
+  return hasFile && end > 0 ? [{ path: logPath, end, bytes: end }] : []
 }

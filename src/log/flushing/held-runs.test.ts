@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
+import { dirname } from 'node:path/posix'
 import { describe, it } from 'node:test'
 import { Prng } from '../../base/prng.ts'
 import { MemoryDisk } from '../../io/testing/disk.ts'
+import { FileSystem } from '../../io/testing/file-system.ts'
 import type { LogManagerSettings } from '../log-manager.ts'
 import type { SegmentReplica } from '../segments/segment-replica.ts'
 import { rest } from '../testing/journal.ts'
@@ -77,6 +79,23 @@ describe('uncommitted large batches that bypass the journal', () => {
     assert.deepEqual([next.damage, next.copy(1).end, await next.offsets(next.copy(1))], [[], null, [0, 1]])
     await next.logManager.close()
   })
+
+  for (const change of ['truncation', 'deletion'])
+    it(`are in a backup that begins before their ${change} is durable`, async () => {
+      const { replicas, one } = await begun()
+      const changing = change === 'deletion' ? replicas.drop(one) : replicas.cut(one, 2)
+      const files = new FileSystem()
+      for (const { path, end } of replicas.logManager.filesNow()) {
+        files.makeFolder(dirname(path))
+        const bytes = Buffer.from(replicas.disk.files.peek(path))
+        files.poke(path, bytes.fill(0, Math.min(end ?? bytes.length, bytes.length)))
+      }
+      await changing
+      await replicas.logManager.close()
+      const restored = await Copies.open(new MemoryDisk({ files }), { straight })
+      await restored.logManager.close()
+      assert.deepEqual([restored.damage, restored.copy(1).nextOffset], [[], 4])
+    })
 
   /** A disk on which what lies under `folder` comes to a standstill, and goes on. */
   function stillable(folder = 'journal'): { disk: MemoryDisk; still: () => void; goOn: () => void } {

@@ -104,6 +104,8 @@ export class BatchesInMemory<Replica extends BatchReplica> {
   #flushedCount = 0
   /** How many batches after the flushed ones are also in the file and synced, but may still be truncated. */
   #heldCount = 0
+  /** The furthest position in the file at which held batches have ended. A truncation does not lower it. */
+  heldBytesMax = 0
 
   get oldest(): CachedBatch<Replica> | undefined {
     return this.#batches[this.#batchesFrom]
@@ -161,6 +163,7 @@ export class BatchesInMemory<Replica extends BatchReplica> {
       const batch = this.#batches[at] as CachedBatch<Replica>
       if (batch.end > end) break
       batch.unpin()
+      this.heldBytesMax = Math.max(this.heldBytesMax, batch.position + batch.body.length)
     }
     this.#heldCount = at - this.#batchesFrom - this.#flushedCount
   }
