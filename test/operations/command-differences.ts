@@ -14,13 +14,16 @@ const masked = (text: string) => ignored.reduce((rest, pattern) => rest.replace(
 /** What only the previous release prints, because the default that it warns of has changed. */
 const outdated = /^unless tidelog\.erase\.within\.ms is set, .*\n/m
 
+/** The field that `group info` has gained since, as `-o json` prints it, and as it is without white space. */
+const added = /\s*"withoutCommit": ?\[[^\]]*\],/
+
 /** `line` begins with the exit codes that the script expects of the release. */
 export function differences(line: string, released: Result, today: Result): string[] {
   const codes = line.split(' ')[0]!.split(',')
   if (codes.includes(`${released.code}>${today.code}`)) return []
   const agrees = {
     code: today.code === released.code && codes.includes(`${released.code}`),
-    stdout: masked(today.stdout) === masked(released.stdout),
+    stdout: masked(today.stdout.replace(added, '')) === masked(released.stdout),
     stderr: masked(today.stderr) === masked(released.stderr.replace(outdated, '')),
     clientIds: `${today.clientIds}` === `${released.clientIds}`,
   }
