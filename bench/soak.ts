@@ -12,6 +12,7 @@
  * a few MiB; docs/internals/memory.md names the causes and their bounds.
  */
 import assert from 'node:assert/strict'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
@@ -96,4 +97,9 @@ for (const [name, { grows }] of Object.entries(levels)) if (grows) failures.push
 await churn.finish().then(console.log, error => failures.push(String(error)))
 for (const { nodeId, said } of cluster.nodes)
   for (const line of said.match(/^.*"level":"(?:warn|error|fatal)".*$/gm)?.slice(-20) ?? []) console.log(nodeId, line)
+if (failures.length > 0) {
+  const folder = join(tmpdir(), `tidelog-soak-${Date.now()}`)
+  await cluster.saveFacts(folder)
+  console.log(`the nodes' logs: ${folder}`)
+}
 assert.deepEqual(failures, [])

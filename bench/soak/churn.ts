@@ -157,6 +157,9 @@ export async function openChurn(cluster: Machines, ca: string) {
     assert.equal(await adder.result(added[2]!.id, { waitMs }), 2)
   }
 
+  /** Dead jobs hold back their topic's retention until someone discards them. */
+  const discards = () => queue.discardDead({ olderThanMs: retentionMs })
+
   /** Clients that vanish, before their handshake or in the middle of a request. */
   async function connections(round: number): Promise<void> {
     const { port, httpPort, textPort } = cluster.nodes[round % 3]!
@@ -228,6 +231,7 @@ export async function openChurn(cluster: Machines, ca: string) {
       groups: [10_000, groups],
       topics: [5000, shortTopics],
       jobs: [1000, jobs],
+      discards: [10_000, discards],
       connections: [200, connections],
       scrapes: [5000, scrapes],
     } as const,
