@@ -382,8 +382,7 @@ class KafkaPython(Client):
 
 
 class KafkaPythonMember(Member):
-    # Of 3.0.12: a consumer whose poll times out again and again while it joins now and then hangs for good, within its
-    # own event loop, whatever broker it is at. A poll is long enough for most joins.
+    # Version 3.0.12 can hang if a poll times out during a rebalance (docs/clients.md). A second is enough for most.
     poll_seconds = 1.0
 
     def __init__(self, client: KafkaPython, how: Joining) -> None:

@@ -20,6 +20,7 @@ import { TransactionalAppends } from '../broker/records/transactional-appends.ts
 import { ClientRequestRelay } from '../broker/relay/relay.ts'
 import { clientDeps, originOf } from '../broker/request/audit.ts'
 import { AdminChangeQueue } from '../broker/request/change-queue.ts'
+import { withFirstJoinDelay } from '../broker/request/client-software.ts'
 import { type ConnectionContext, peerConnection } from '../broker/request/context.ts'
 import type { Subsystem } from '../broker/request/handler.ts'
 import type { Intercept } from '../broker/request/intercept.ts'
@@ -186,7 +187,7 @@ export function assembleBroker(given: BrokerOptions): AssembledBroker {
   const relay = forwarder.isStandalone
     ? null
     : new ClientRequestRelay({ storage, clock, random, forwarder, objects, readHere, serve })
-  const forClients = handlers.map(one => relay?.withRelay(one) ?? one)
+  const forClients = handlers.map(one => withFirstJoinDelay(relay?.withRelay(one) ?? one))
   // Dead letters and results are exempt from the validation of schema ids.
   const append: HandleSubsystemDeps['append'] = (topic, partition, records) =>
     (cluster ?? local).append(topic, partition, records, clock.nowMs(), true)

@@ -11,6 +11,7 @@ import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import { type Api, apis } from '../../wire/api-keys.ts'
 import { kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { ApiVersionsRequest, ApiVersionsResponse } from '../../wire/messages/api-versions.ts'
+import { noteSoftware } from '../request/client-software.ts'
 import { featuresOf } from '../request/features.ts'
 import { handler } from '../request/handler.ts'
 import { sharedListenerOf } from '../request/nodes.ts'
@@ -35,7 +36,7 @@ export const apiVersions = handler({
     if ((clusterId === null) !== (nodeId === -1)) return { errorCode: kafkaErrors.INVALID_REQUEST, apiKeys: [] }
     const isExpected = clusterId === storage.clusterId && (nodeId === storage.nodeId || nodeId === sharedBrokerId)
     if (clusterId !== null && !isExpected) return { errorCode: kafkaErrors.REBOOTSTRAP_REQUIRED, apiKeys: [] }
-    if (version >= 3) deps.relaying?.noteSoftware(connection, request.clientSoftwareName)
+    if (version >= 3) noteSoftware(connection, request.clientSoftwareName)
     const isShared = sharedListenerOf(context) !== null
     const served = isShared ? deps.served.filter(api => !needLeaders.includes(api)) : deps.served
     const features = featuresOf(served)

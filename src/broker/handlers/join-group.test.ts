@@ -9,6 +9,7 @@ import {
   answerTo,
   assignAll,
   described,
+  type GroupHost,
   isHeld,
   type Joined,
   joinOnce,
@@ -91,6 +92,23 @@ test('JoinGroup 0 uses the session timeout as its rebalance timeout', async () =
   const answer = await answerTo(broker, second, 200)
   assert.equal(errorIn(answer), 'NONE')
   assert.equal(answer.leader, answer.memberId, 'the first did not come again in time')
+})
+
+test("kafka-python's first JoinGroup waits half a second, and no other one does", async () => {
+  const brokerFor = async (clientSoftwareName: string): Promise<GroupHost> => {
+    const broker = await testBroker()
+    await broker.ask(apis.apiVersions, 3, { clientSoftwareName, clientSoftwareVersion: '3.0.12' })
+    // Without a fourth argument, all requests use one connection.
+    return { ...broker, ask: (api, version, body) => broker.ask(api, version, body) }
+  }
+  await newMemberId(await brokerFor('librdkafka'))
+
+  const broker = await brokerFor('kafka-python')
+  const first = joinOnce(broker)
+  await broker.clock.run(450)
+  assert.ok(await isHeld(broker, first))
+  const { memberId } = await answerTo(broker, first)
+  assert.equal((await answerTo(broker, joinOnce(broker, { memberId }))).leader, memberId)
 })
 
 test('a static member rejoins without a rebalance, and its old member id is fenced', async () => {

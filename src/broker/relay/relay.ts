@@ -12,6 +12,7 @@ import type { Storage } from '../../engine/api/storage.ts'
 import type { Clock } from '../../io/clock.ts'
 import type { Random } from '../../io/random.ts'
 import { ProtocolError, UnsupportedRequest } from '../../wire/protocol-error.ts'
+import { softwareOf } from '../request/client-software.ts'
 import {
   type ConnectionContext,
   isOfClient,
@@ -68,7 +69,6 @@ export class ClientRequestRelay implements Relaying {
   readonly #appends: ForwardedAppends
   readonly #envelopes: EnvelopeSender
   readonly #racks = new BoundedMap<string, { readonly rack: string; readonly toldMs: number }>(clientsMax)
-  readonly #software = new WeakMap<ConnectionContext, 'java' | 'other'>()
   readonly #cutOffSinceMs = new WeakMap<ConnectionContext, number>()
   /** This and the next two fields are initialized on first use, because most nodes rarely relay. */
   #madeCalls: ForwardedCallTransport | null = null
@@ -179,20 +179,12 @@ export class ClientRequestRelay implements Relaying {
     return this.#racks.size === 0 ? null : (this.#racks.get(nameOf(asker))?.rack ?? null)
   }
 
-  noteSoftware(connection: ConnectionContext, name: string): void {
-    this.#software.set(connection, name === 'apache-kafka-java' ? 'java' : 'other')
-  }
-
-  isJava(connection: ConnectionContext): boolean {
-    return this.#software.get(connection) === 'java'
-  }
-
   /**
    * Whether the client may be kafkajs and connected to several brokers. kafkajs drops the records of a failed request
    * if the other brokers respond. Unlike other current clients, kafkajs does not name its software in ApiVersions.
    */
   mayDropRecords(asker: Pick<RequestContext, 'deps' | 'connection'>): boolean {
-    return !this.#software.has(asker.connection) && sharedListenerOf(asker) === null
+    return softwareOf(asker.connection) === undefined && sharedListenerOf(asker) === null
   }
 
   async close(): Promise<void> {

@@ -176,9 +176,6 @@ export interface Relaying {
   noteRack(asker: ZonedRequester, rack: string): void
   /** Returns the rack that any node recorded for this client with `noteRack`, or null. */
   rackOf(asker: ZonedRequester): string | null
-  /** Records the software that the client named in ApiVersions. */
-  noteSoftware(connection: ConnectionContext, name: string): void
-  isJava(connection: ConnectionContext): boolean
 }
 
 /** Reads partitions from this node's own replicas, as Fetch does. */

@@ -4,6 +4,7 @@ import { sharedBrokerId } from '../../cluster/shared-address.ts'
 import type { PartitionApi, Topic } from '../../engine/api/storage.ts'
 import { type KafkaErrorName, kafkaErrors } from '../../wire/kafka-errors.ts'
 import type { AccessRule } from '../access/api-permissions.ts'
+import { softwareOf } from './client-software.ts'
 import { ClientZoneView, noRelays } from './client-zone.ts'
 import type { RequestContext, ZonedRequester } from './context.ts'
 import { replicaLister } from './listed-replicas.ts'
@@ -99,7 +100,7 @@ export function partitionView(asker: ZonedRequester) {
   // Without a lease, give Java clients an error so that they refresh their metadata soon. Java's consumer drops a
   // leader whose epoch is older than that of its committed offset, and would then wait five minutes. It keeps a usable
   // leader despite the error, whereas other clients may fail.
-  const asksAgain = deps.relaying?.isJava(asker.connection) === true && !deps.storage.isLeased
+  const asksAgain = !deps.storage.isLeased && softwareOf(asker.connection) === 'apache-kafka-java'
   // The view of a zone is not padded, because it must name no node that the client should not use.
   const listsOf = replicaLister(deps.storage, view === null)
   const describe = (partition: PartitionApi) => {
