@@ -17,18 +17,23 @@ export function describeMachine(): string {
 }
 
 /** Tells which share of its CPUs' time the machine has had nothing to do since this was called. Linux. */
-export function watchIdle(): () => number {
+export const watchIdle = () => watchShare('idle')
+
+/** The same for the time that the host of a virtual machine gave to others. The load average does not show it. */
+export const watchStolen = () => watchShare('stolen')
+
+function watchShare(kind: 'idle' | 'stolen'): () => number {
   const before = cpuTicks()
   return () => {
     const now = cpuTicks()
-    return (now.idle - before.idle) / (now.all - before.all)
+    return (now[kind] - before[kind]) / (now.all - before.all)
   }
 }
 
-function cpuTicks(): { readonly idle: number; readonly all: number } {
+function cpuTicks(): { readonly idle: number; readonly stolen: number; readonly all: number } {
   const ticks = readFileSync('/proc/stat', 'utf8').split('\n', 1)[0]?.split(/\s+/).slice(1, 9).map(Number) ?? []
-  // The fourth is idle, the fifth is idle while a disk is waited for.
-  return { idle: (ticks[3] ?? 0) + (ticks[4] ?? 0), all: ticks.reduce((sum, count) => sum + count, 0) }
+  const [, , , idle = 0, waitingForDisk = 0, , , stolen = 0] = ticks
+  return { idle: idle + waitingForDisk, stolen, all: ticks.reduce((sum, count) => sum + count, 0) }
 }
 
 export function median(values: readonly number[]): number {

@@ -16,7 +16,7 @@ import { parseArgs } from 'node:util'
 import { root } from '../test/support/source.ts'
 import { type Checkout, type Deployment, deployKafka, deployTidelog } from './loads/deployments.ts'
 import { stopJava } from './loads/java.ts'
-import { describeMachine, watchIdle } from './machine.ts'
+import { describeMachine, watchIdle, watchStolen } from './machine.ts'
 import { whyNoKafka } from './systems/brokers.ts'
 import { columns, Figures } from './table/figures.ts'
 import { writeBlock } from './table/page.ts'
@@ -96,7 +96,7 @@ function write(results: Results): void {
 /** Null where it failed. */
 async function attempt(part: Part): Promise<Figures | null> {
   const beganMs = performance.now()
-  const idleShare = watchIdle()
+  const shares = [watchIdle(), watchStolen()]
   const over = new AbortController()
   const figures = new Figures()
   const measure = async () => {
@@ -110,7 +110,8 @@ async function attempt(part: Part): Promise<Figures | null> {
   try {
     await Promise.race([measure(), tooLate()])
     const seconds = ((performance.now() - beganMs) / 1000).toFixed(0)
-    console.log(`${part.name}: ${seconds} s, CPUs idle for ${(idleShare() * 100).toFixed(0)} %`)
+    const [idle, stolen] = shares.map(share => (share() * 100).toFixed(0))
+    console.log(`${part.name}: ${seconds} s, CPUs idle for ${idle} %, and taken by the host for ${stolen} %`)
     return figures
   } catch (error) {
     console.log(`${part.name} failed:`, error)
