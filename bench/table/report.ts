@@ -37,7 +37,7 @@ const headlines: readonly (readonly [row: string, name: string, peer: Column])[]
   [footprint.start, 'start, until the first record is stored: s', kafka],
   [footprint.idle, 'memory when idle: MiB', kafka],
   [cpuRow(javaProducer, 1), "Kafka's Java producer at 20 MB/s: CPU ms per MB", kafka],
-  [bulkRows.cold.cpu, 'reading from disk: CPU ms per MB', kafka],
+  [bulkRows.fresh.cpu, 'reading what was just written: CPU ms per MB', kafka],
   [jobRows(jobSteps.addOne).rate, 'jobs added one at a time, a second', bullMq],
   [jobRows(jobSteps.workMany).rate, 'jobs of 100 workers, a second', bullMq],
 ]
